@@ -23,7 +23,7 @@ const UNWANTED: [&str; 13] = [
     "rustls",
     "sim-cli",
     "sim-import",
-    "sim-shipped",
+    "sim-programs",
 ];
 
 /// The test builds the simulator again, so it is one of the long tests, which are ignored by default.
@@ -63,7 +63,7 @@ fn a_crate_made_by_the_steps_of_the_guide_passes_its_test() {
 
     // Unoptimised, trials are about 30 times slower.
     let calls = fs::read_to_string(dir.target.join("rustc-calls")).expect("the wrapper has written it");
-    for name in ["broker_core", "sim_world", "sim_check", "sim_engine"] {
+    for name in ["broker_core", "sim_world", "sim_check", "sim_runner"] {
         let mut builds = calls
             .lines()
             .filter(|call| call.contains(&format!("--crate-name {name} ")));

@@ -17,8 +17,8 @@ pub(crate) struct Calm {
 
 impl Calm {
     /// Whether more than `budget` of this period has passed since `due`.
-    pub fn is_late(self, context: &Context<'_>, due: SimTime, budget: Duration) -> bool {
-        due.max(self.since) < context.ago(budget)
+    pub fn is_late(self, ctx: &Context<'_>, due: SimTime, budget: Duration) -> bool {
+        due.max(self.since) < ctx.ago(budget)
     }
 }
 
@@ -32,11 +32,11 @@ pub(crate) struct Periods {
 }
 
 impl Periods {
-    pub fn tick(&mut self, context: &Context<'_>, model: &Model) {
-        let now = context.at.time;
+    pub fn tick(&mut self, ctx: &Context<'_>, model: &Model) {
+        let now = ctx.at.time;
         let last_tick = core::mem::replace(&mut self.last_tick, now);
-        let disturbances = &context.nodes.disturbances;
-        let begin = || is_healthy(context, model).then_some(Calm { since: now });
+        let disturbances = &ctx.nodes.disturbances;
+        let begin = || is_healthy(ctx, model).then_some(Calm { since: now });
         self.fault_free = if disturbances.had_fault(last_tick, now) {
             None
         } else {
@@ -52,14 +52,14 @@ impl Periods {
 }
 
 /// Whether there is one controller, and every replica runs and is in sync.
-fn is_healthy(context: &Context<'_>, model: &Model) -> bool {
+fn is_healthy(ctx: &Context<'_>, model: &Model) -> bool {
     let is_in_sync = |partition: &Partition| {
         partition.state.as_ref().is_some_and(|state| {
             let mut replicas = state.replicas.iter();
             state.leader.is_some()
-                && replicas.all(|slot| state.isr.contains(slot) && partition.is_live(slot, context.nodes))
+                && replicas.all(|slot| state.isr.contains(slot) && partition.is_live(slot, ctx.nodes))
         })
     };
     let mut partitions = model.partitions.iter().filter(|partition| model.exists(partition));
-    model.quorum.waits_for(context.nodes).is_none() && partitions.all(is_in_sync)
+    model.quorum.waits_for(ctx.nodes).is_none() && partitions.all(is_in_sync)
 }

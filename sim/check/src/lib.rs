@@ -295,16 +295,16 @@ impl Checks {
             nodes: &self.nodes,
             now: self.now,
         };
-        let context = &mut context!(self, self.now, NOWHERE);
-        let is_explained = (end.settled || !has_cluster_settled) && settling.judge(&end, context);
+        let ctx = &mut context!(self, self.now, NOWHERE);
+        let is_explained = (end.settled || !has_cluster_settled) && settling.judge(&end, ctx);
         self.settle_groups(self.now);
         let is_drained =
             has_cluster_settled || is_explained && !self.model.partitions.iter().any(model::Partition::is_stranded);
         let is_drained = is_drained && end.cut_off.is_none();
         self.locate_sends(is_drained);
         let (totals, guaranteed) = self.model.totals();
-        let context = &mut context!(self, self.now, NOWHERE);
-        self.rules.finish(context, &self.model, &end);
+        let ctx = &mut context!(self, self.now, NOWHERE);
+        self.rules.finish(ctx, &self.model, &end);
         let pipelines = self.check_pipelines(&end);
         let programs = self.rules.programs.take().unwrap_or_default();
         let invariants = self.rules.invariants.take().unwrap_or_default();
@@ -360,10 +360,10 @@ impl Checks {
         if self.model.contract.pipelines.is_empty() || self.rules.outputs.is_none() {
             return Comparison::default();
         }
-        let mut context = context!(self, self.now, NOWHERE);
-        context.reporter = rules::OUTPUTS;
+        let mut ctx = context!(self, self.now, NOWHERE);
+        ctx.reporter = rules::OUTPUTS;
         let observed = Observed::new(&self.model, &self.nodes, self.now);
-        programs::pipelines::check(&observed, &mut Reporter(context), end)
+        programs::pipelines::check(&observed, &mut Reporter(ctx), end)
     }
 
     /// Stops waiting for programs that have definitely lost a record and then gone silent. Checks once per period of
@@ -416,9 +416,9 @@ impl Checks {
             _ => NoteKind::Crashed(loss),
         };
         self.model.note_crash(at, node, &crashed);
-        let context = context!(self, at, node);
-        self.model.member_stopped(&context, event);
-        self.model.wire_process_ended(&context);
+        let ctx = context!(self, at, node);
+        self.model.member_stopped(&ctx, event);
+        self.model.wire_process_ended(&ctx);
     }
 }
 
@@ -442,24 +442,23 @@ impl Observer for Checks {
     fn tick(&mut self, at: At, awaited: &[NodeId], hindered: &[NodeId]) {
         self.settle_groups(at);
         self.model.partitions.mark_idle(model::Partition::is_idle);
-        let context = &mut context!(self, at, NOWHERE);
-        self.model.wire.tick(context, &self.model.config);
-        self.model.adopt_configs(context);
+        let ctx = &mut context!(self, at, NOWHERE);
+        self.model.wire.tick(ctx, &self.model.config);
+        self.model.adopt_configs(ctx);
         self.model.assess_losses(u64::MAX);
         let delivery = |sent| Deadline::new(Scope::Everyone, Excuses::Impairment, sent, slack::TICK);
-        self.model
-            .end_recreations(context, |sent| context.is_overdue(delivery(sent)));
-        self.rules.route_share_commits(context, &mut self.model);
+        self.model.end_recreations(ctx, |sent| ctx.is_overdue(delivery(sent)));
+        self.rules.route_share_commits(ctx, &mut self.model);
         if self.policy.needs_timers() {
-            self.periods.tick(context, &self.model);
+            self.periods.tick(ctx, &self.model);
         }
         if let Some(period) = self.periods.fault_free {
-            self.rules.fault_free_tick(context, &self.model, period);
+            self.rules.fault_free_tick(ctx, &self.model, period);
         }
         if let Some(period) = self.periods.calm {
-            self.rules.calm_tick(context, &self.model, period);
+            self.rules.calm_tick(ctx, &self.model, period);
         }
-        self.rules.tick(context, &self.model, awaited, hindered);
+        self.rules.tick(ctx, &self.model, awaited, hindered);
         self.check_for_certain_loss(at);
         if self.model.start_forgetting() {
             self.forget_settled();
@@ -501,13 +500,13 @@ impl Observer for Checks {
     }
 
     fn not_durable(&mut self, at: At, node: NodeId, partition: TopicPartition, offsets: Range<Offset>) {
-        let context = &mut context!(self, at, node);
-        self.rules.not_durable(context, &self.model, partition, &offsets);
+        let ctx = &mut context!(self, at, node);
+        self.rules.not_durable(ctx, &self.model, partition, &offsets);
     }
 
     fn response_anomaly(&mut self, at: At, node: NodeId, client: NodeId, how: ResponseAnomaly) {
-        let context = &mut context!(self, at, node);
-        self.rules.neglected(context, &self.model, client, how);
+        let ctx = &mut context!(self, at, node);
+        self.rules.neglected(ctx, &self.model, client, how);
     }
 
     fn settled(&self, now: At) -> Result<(), Vec<String>> {

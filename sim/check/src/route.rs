@@ -16,10 +16,10 @@ use crate::model::{Change, QuorumUpdate};
 impl Checks {
     #[inline]
     pub(crate) fn route_event(&mut self, at: At, node: NodeId, event: &Event) {
-        let context = &mut context!(self, at, node);
+        let ctx = &mut context!(self, at, node);
         match event {
             Event::Appended(payload) if !self.model.shares.dead_letter_topics.is_empty() => {
-                self.rules.route_dead_letters(context, &mut self.model, payload);
+                self.rules.route_dead_letters(ctx, &mut self.model, payload);
                 self.apply_event(at, node, event);
             }
             Event::Appended(_) | Event::Flushed(_) | Event::HighWatermarkChanged(_) | Event::ProduceAnswered(_) => {
@@ -30,11 +30,11 @@ impl Checks {
                 self.model
                     .note_throttled_fetch(&mut self.nodes.disturbances, at.time, payload);
             }
-            Event::FetchServed(payload) => self.rules.fetch_served(context, &self.model, payload),
-            Event::BatchSent(payload) => self.rules.batch_sent(context, &self.model, payload),
+            Event::FetchServed(payload) => self.rules.fetch_served(ctx, &self.model, payload),
+            Event::BatchSent(payload) => self.rules.batch_sent(ctx, &self.model, payload),
             Event::BatchCompleted(payload) => {
-                self.rules.batch_completed(context, &self.model, payload);
-                self.model.note_completed_batch(context, payload);
+                self.rules.batch_completed(ctx, &self.model, payload);
+                self.model.note_completed_batch(ctx, payload);
                 if !payload.error.is_ok() {
                     self.counter.topics.failures.batch_failed(&self.model, node, payload);
                 }
@@ -58,23 +58,23 @@ impl Checks {
                 self.commit.insert(commit)
             }
         };
-        let (context, model) = (&mut context!(self, at, node), &mut self.model);
-        model.observe_commit(context, commit, event);
+        let (ctx, model) = (&mut context!(self, at, node), &mut self.model);
+        model.observe_commit(ctx, commit, event);
         let group = &model.groups.list()[commit.group];
-        self.rules.offset_committed(context, model, group, commit, event);
-        model.apply_commit(context, commit, event);
+        self.rules.offset_committed(ctx, model, group, commit, event);
+        model.apply_commit(ctx, commit, event);
     }
 
     #[inline(never)]
     fn route_other_event(&mut self, at: At, node: NodeId, event: &Event) {
         self.commit = None;
         self.model.note_throttling(&mut self.nodes.disturbances, at.time, event);
-        let context = &mut context!(self, at, node);
-        self.rules.before_event(context, &self.model, event);
-        self.rules.route_share_event(context, &mut self.model, event);
-        self.model.wire.apply(context, event);
-        self.model.limits.apply(context, event);
-        self.model.apply_transaction_event(context, event);
+        let ctx = &mut context!(self, at, node);
+        self.rules.before_event(ctx, &self.model, event);
+        self.rules.route_share_event(ctx, &mut self.model, event);
+        self.model.wire.apply(ctx, event);
+        self.model.limits.apply(ctx, event);
+        self.model.apply_transaction_event(ctx, event);
         if let Event::BecameLeader(payload) = event
             && self
                 .model
@@ -111,15 +111,15 @@ impl Checks {
 
     /// Routes the events of consumers and group coordinators.
     fn route_client_event(&mut self, at: At, node: NodeId, event: &Event) {
-        let (context, model) = (&mut context!(self, at, node), &mut self.model);
+        let (ctx, model) = (&mut context!(self, at, node), &mut self.model);
         let moved = match event {
             Event::PartitionsAssigned(payload) => &payload.partitions[..],
             Event::PartitionsRevoked(payload) => &payload.partitions,
             Event::PartitionsLost(payload) => &payload.partitions,
             Event::PositionReset(payload) => {
-                self.rules.position_reset(context, model, payload);
+                self.rules.position_reset(ctx, model, payload);
                 self.counter.readers.position_reset(model, at, node, payload);
-                model.stream(context, payload.partition).reset(payload);
+                model.stream(ctx, payload.partition).reset(payload);
                 model.clients.has_position(node, payload.partition);
                 if let Some(group) = model.groups.of_member(node).map(|group| group.index) {
                     self.route_group_event(at, node, group, event);
@@ -127,18 +127,16 @@ impl Checks {
                 return;
             }
             Event::CoordinatorLoading(payload) => {
-                return model.groups.coordinators.load(
-                    context,
-                    payload.partition.partition,
-                    payload.leader_epoch,
-                    false,
-                );
+                return model
+                    .groups
+                    .coordinators
+                    .load(ctx, payload.partition.partition, payload.leader_epoch, false);
             }
             Event::CoordinatorLoaded(payload) => {
                 model
                     .groups
                     .coordinators
-                    .load(context, payload.partition.partition, payload.leader_epoch, true);
+                    .load(ctx, payload.partition.partition, payload.leader_epoch, true);
                 for group in model.groups.stored_in(payload.partition.partition) {
                     self.route_group_event(at, node, group, event);
                 }
@@ -150,7 +148,7 @@ impl Checks {
             _ => &[],
         };
         for partition in moved {
-            model.stream(context, *partition).restart();
+            model.stream(ctx, *partition).restart();
         }
         if let Some(id) = group_of(event) {
             let group = model.groups.index(id);
@@ -160,11 +158,11 @@ impl Checks {
 
     fn route_group_event(&mut self, at: At, node: NodeId, group: usize, event: &Event) {
         self.settle_group(at, group, at.step);
-        let (context, model) = (&mut context!(self, at, node), &mut self.model);
-        let term = model.observe_group_event(context, group, event);
+        let (ctx, model) = (&mut context!(self, at, node), &mut self.model);
+        let term = model.observe_group_event(ctx, group, event);
         self.rules
-            .group_event(context, model, &model.groups.list()[group], term, event);
-        model.apply_group_event(context, group, term, event);
+            .group_event(ctx, model, &model.groups.list()[group], term, event);
+        model.apply_group_event(ctx, group, term, event);
     }
 
     /// Notifies the rules of groups that have become stable. Call it only between simulation steps.
@@ -176,16 +174,16 @@ impl Checks {
 
     fn settle_group(&mut self, at: At, group: usize, before_step: u64) {
         if let Some((stable_at, epoch)) = self.model.groups.take_settled(group, before_step) {
-            let (context, model) = (&mut context!(self, at, NOWHERE), &self.model);
+            let (ctx, model) = (&mut context!(self, at, NOWHERE), &self.model);
             self.rules
-                .group_settled(context, model, &model.groups.list()[group], stable_at, epoch);
+                .group_settled(ctx, model, &model.groups.list()[group], stable_at, epoch);
         }
     }
 
     #[inline]
     pub(crate) fn route_entry(&mut self, entry: &Entry) {
         let (at, node) = (entry.at, entry.process);
-        let (context, model, rules) = (&mut context!(self, at, node), &mut self.model, &mut self.rules);
+        let (ctx, model, rules) = (&mut context!(self, at, node), &mut self.model, &mut self.rules);
         match &entry.what {
             What::SendInvoked(record) => {
                 model.sends.invoked(entry, record);
@@ -199,14 +197,14 @@ impl Checks {
             What::ProcessBegun(processing) => {
                 let Some(id) = &processing.group else { return };
                 let group = model.groups.index(id);
-                rules.process_begun(context, model, &model.groups.list()[group], processing);
-                model.groups.process_begun(context, group, processing);
+                rules.process_begun(ctx, model, &model.groups.list()[group], processing);
+                model.groups.process_begun(ctx, group, processing);
             }
             What::ProcessEnded(ended) => {
                 let Some(id) = &ended.processing.group else { return };
                 let group = model.groups.index(id);
-                rules.process_ended(context, model, &model.groups.list()[group], ended);
-                model.process_ended(context, group, ended);
+                rules.process_ended(ctx, model, &model.groups.list()[group], ended);
+                model.process_ended(ctx, group, ended);
                 self.counter.readers.process_ended(model, (at, node), group, ended);
             }
             What::Exchange(exchange) => {
@@ -214,8 +212,8 @@ impl Checks {
                 model.external.handling.calls.exchanged(at, node, exchange);
             }
             What::Share(event) => {
-                rules.share_step(context, model, event);
-                model.apply_share_step(context, event);
+                rules.share_step(ctx, model, event);
+                model.apply_share_step(ctx, event);
                 if let ShareStep::ProcessEnded(ended) = &event.step {
                     self.counter.readers.share_process_ended(model, at, &event.group, ended);
                 }
@@ -228,10 +226,10 @@ impl Checks {
     #[inline(never)]
     fn route_other_entry(&mut self, entry: &Entry) {
         let (at, node) = (entry.at, entry.process);
-        let context = &mut context!(self, at, node);
-        self.rules.before_entry(context, &self.model, entry);
+        let ctx = &mut context!(self, at, node);
+        self.rules.before_entry(ctx, &self.model, entry);
         self.model.apply_entry(entry);
-        self.model.wire.clients.apply_entry(context, &entry.what);
+        self.model.wire.clients.apply_entry(ctx, &entry.what);
         self.route_client_entry(entry);
         if let What::Environment(event) = &entry.what
             && *event != Environment::Healed
@@ -243,11 +241,11 @@ impl Checks {
 
     fn route_client_entry(&mut self, entry: &Entry) {
         let (at, node) = (entry.at, entry.process);
-        let (context, model, rules) = (&mut context!(self, at, node), &mut self.model, &mut self.rules);
+        let (ctx, model, rules) = (&mut context!(self, at, node), &mut self.model, &mut self.rules);
         match &entry.what {
             What::ProducerOpened(config) => model.sends.opened(node, config),
             What::ConsumerOpened(config) => model.consumer_opened(node, config),
-            What::Transaction(call) => model.transaction_step(context, call),
+            What::Transaction(call) => model.transaction_step(ctx, call),
             What::SendsOk(ok) => {
                 let partition = model.partition_index(ok.partition);
                 model.sends.ok(at, partition, ok);
@@ -269,21 +267,21 @@ impl Checks {
             What::Polled(records) => {
                 self.counter.readers.polled(model, at, node, records);
                 for run in records.chunk_by(|one, next| one.partition == next.partition) {
-                    let poll = model.poll(context, entry, run);
-                    rules.polled(context, model, run, &poll);
+                    let poll = model.poll(ctx, entry, run);
+                    rules.polled(ctx, model, run, &poll);
                 }
             }
             What::ServiceCalled(call) => self.counter.readers.service_called(model, at, node, call),
             What::SeekInvoked(seek) => {
-                model.stream(context, seek.partition).seek(seek.to);
+                model.stream(ctx, seek.partition).seek(seek.to);
                 model.clients.has_position(node, seek.partition);
-                model.member_seeked(context, seek);
+                model.member_seeked(ctx, seek);
             }
             What::SeekToInvoked(seek) => {
-                model.stream(context, seek.partition).cursor.lookup = Some((seek.spec, at));
+                model.stream(ctx, seek.partition).cursor.lookup = Some((seek.spec, at));
                 model.clients.has_position(node, seek.partition);
             }
-            What::Paused(paused) => model.stream(context, paused.partition).is_paused = paused.is_paused,
+            What::Paused(paused) => model.stream(ctx, paused.partition).is_paused = paused.is_paused,
             What::ConsumerFailed(failure) => {
                 let has_unique_instance = model.wire.clients.has_unique_instance_id(node);
                 model.clients.fail(
@@ -297,8 +295,8 @@ impl Checks {
             What::CommitInvoked(commit) => model.commit_invoked(at, node, &commit.group, &commit.offsets),
             What::CommitEnded(commit) => {
                 let group = model.groups.index(&commit.group);
-                rules.commit_ended(context, model, &model.groups.list()[group], commit);
-                model.commit_ended(context, group, commit);
+                rules.commit_ended(ctx, model, &model.groups.list()[group], commit);
+                model.commit_ended(ctx, group, commit);
             }
             What::Environment(Environment::Started) => drop(model.clients.failed.remove(&node)),
             What::Environment(Environment::Scaled(scaling)) => model.groups.workers.scale(at.time, scaling),
@@ -340,17 +338,15 @@ impl Checks {
     }
 
     fn locate_batches(&mut self, batches: &[(u64, usize, usize)], will_forget: bool) {
-        let context = &mut context!(self, self.now, NOWHERE);
+        let ctx = &mut context!(self, self.now, NOWHERE);
         let mut located = LocatedBatch::default();
         for &(_, partition, batch) in batches {
             (located.partition, located.batch) = (partition, batch);
             self.model.locate_batch(&mut located);
-            self.rules.batch_located(context, &self.model, &located);
+            self.rules.batch_located(ctx, &self.model, &located);
             self.counter.topics.batch_located(&self.model, &located);
             if will_forget {
-                self.counter
-                    .readers
-                    .before_forgetting(&self.model, context.nodes, &located);
+                self.counter.readers.before_forgetting(&self.model, ctx.nodes, &located);
             }
         }
     }

@@ -35,8 +35,8 @@ pub(crate) use sim_events::history::{Entry, Link, ResponseAnomaly, ShareEvent, T
 /// with the same cause, and a format string that follows the subject's name. The text is formatted only if the finding
 /// is kept.
 macro_rules! violation {
-    ($context:ident, $subject:expr, $check:expr => $shape:expr, $($text:tt)+) => {
-        $subject.violation($context, $check, $shape, || format!($($text)+))
+    ($ctx:ident, $subject:expr, $check:expr => $shape:expr, $($text:tt)+) => {
+        $subject.violation($ctx, $check, $shape, || format!($($text)+))
     };
 }
 pub(crate) use violation;
@@ -60,14 +60,14 @@ macro_rules! hooks {
                 Self::default()
             }
 
-            $($(#[$doc])* #[inline] fn $hook(&mut self, context: &mut Context<'_>, $($arg: $type),*) {})*
+            $($(#[$doc])* #[inline] fn $hook(&mut self, ctx: &mut Context<'_>, $($arg: $type),*) {})*
         }
 
         /// Expands to one method per hook, which forwards the call with `each_rule!`.
         macro_rules! forward_hooks {
             () => {
-                $(#[inline] pub fn $hook(&mut self, context: &mut Context<'_>, $($arg: $type),*) {
-                    each_rule!(context, self.$hook(context, $($arg),*));
+                $(#[inline] pub fn $hook(&mut self, ctx: &mut Context<'_>, $($arg: $type),*) {
+                    each_rule!(ctx, self.$hook(ctx, $($arg),*));
                 })*
             };
         }

@@ -54,10 +54,10 @@ macro_rules! rules {
 
         /// Calls a hook on every rule that is switched on.
         macro_rules! each_rule {
-            ($context:ident, $rules:ident.$hook:ident $args:tt) => {
+            ($ctx:ident, $rules:ident.$hook:ident $args:tt) => {
                 $(
                     // This store is unconditional, so that the compiler drops it for a rule without the hook.
-                    $context.reporter =
+                    $ctx.reporter =
                         &RuleInfo { name: stringify!($name), kind: RuleKind::$kind, evidence: <$rule>::EVIDENCE };
                     if let Some(rule) = &mut $rules.$name {
                         rule.$hook $args;

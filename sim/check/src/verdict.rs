@@ -52,11 +52,11 @@ impl Classification {
     /// The most lenient classification: the first that cannot fail a trial, or else a weakness, or else a violation.
     pub fn any(classifications: impl IntoIterator<Item = Classification>) -> Classification {
         let mut fallback = Classification::Violation;
-        for classification in classifications {
-            match classification {
+        for class in classifications {
+            match class {
                 Classification::Violation => {}
-                Classification::Weakness(_) => fallback = classification,
-                Classification::Allowed(..) | Classification::Unknown(_) => return classification,
+                Classification::Weakness(_) => fallback = class,
+                Classification::Allowed(..) | Classification::Unknown(_) => return class,
             }
         }
         fallback
@@ -115,7 +115,7 @@ impl Classification {
         });
     }
 
-    fn finding(&self, check: Check, classification: Worded, description: Description<'_>) -> Finding {
+    fn finding(&self, check: Check, class: Worded, description: Description<'_>) -> Finding {
         let mut category = description.category.to_owned();
         let mut evidence = description.evidence;
         if let Classification::Weakness(weakness) = self {
@@ -124,13 +124,13 @@ impl Classification {
             evidence = with_advice(evidence, weakness.way_out());
             // A distinct category keeps hunts and shrinking from confusing the weakness with other failures of the
             // check.
-            if classification == Worded::Violation {
+            if class == Worded::Violation {
                 category += &format!(" (Kafka's weakness {name})");
             }
         }
         Finding {
             check,
-            ruling: classification,
+            ruling: class,
             clause: self.clause(check),
             shape: category,
             evidence,
@@ -144,11 +144,8 @@ impl Classification {
 /// defect may have caused any later violation, so this is `None` only if a violation came earlier or no self-check
 /// failed.
 pub fn model_defect(findings: &Findings) -> Option<String> {
-    let classification = Worded::Unknown(MODEL_DEFECT.to_owned());
-    let first = findings
-        .kept()
-        .iter()
-        .find(|finding| finding.ruling == classification)?;
+    let class = Worded::Unknown(MODEL_DEFECT.to_owned());
+    let first = findings.kept().iter().find(|finding| finding.ruling == class)?;
     let is_earlier = |finding: &Finding| finding.ruling == Worded::Violation && finding.at < first.at;
     if findings.kept().iter().any(is_earlier) {
         return None;

@@ -13,7 +13,7 @@
 //! - `assumptions` lists what no file says, `risks` what no trial can show, and `origins` where each value came from.
 //! - `text` writes the scenario.
 //! - [`patch`] goes the other way, from a drill's cures to changes in the files.
-//! - [`compose`] is public for `sim-init`, which reads the other services of Compose files.
+//! - [`compose`] is public for `sim-discover`, which reads the other services of Compose files.
 #![forbid(unsafe_code)]
 
 mod assumptions;

@@ -1,4 +1,4 @@
-//! Loads Compose files for `sim-init`.
+//! Loads Compose files for `sim-discover`.
 
 use std::collections::BTreeMap;
 

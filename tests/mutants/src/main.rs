@@ -31,12 +31,6 @@ struct Arguments {
     /// End each hunt after this many trials, if its time has not ended it
     #[arg(long)]
     trials: Option<u64>,
-    /// Accepted for older scripts. A hunt draws its own seeds
-    #[arg(long, hide = true)]
-    swarm_seeds: Option<u64>,
-    /// Accepted for older scripts. All mutants get the same budget
-    #[arg(long, hide = true)]
-    harmless_trials: Option<u64>,
     /// Hunt only the drawn mutants with these ids
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
@@ -68,9 +62,6 @@ struct Arguments {
 
 fn main() {
     let mut arguments = Arguments::parse();
-    if arguments.swarm_seeds.or(arguments.harmless_trials).is_some() {
-        eprintln!("warning: --swarm-seeds and --harmless-trials have no effect; --hunt and --trials set the budget");
-    }
     let limit = arguments.trials.map(|trials| format!("--trials={trials}"));
     arguments.hunt_arguments.extend(limit);
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");

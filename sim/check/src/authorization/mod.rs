@@ -56,27 +56,27 @@ struct Served {
 impl Rule for AccessDecisions {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, ctx: &mut Context<'_>, model: &Model, event: &Event) {
         match (event, &model.contract.authorizer) {
             (Event::AclChanged(change), _) => {
                 let end = change.offset.next();
-                self.applied(context, context.node).end = end;
+                self.applied(ctx, ctx.node).end = end;
                 if self.committed.contains_key(&change.offset) {
                     return;
                 }
-                self.committed.insert(change.offset, context.at);
+                self.committed.insert(change.offset, ctx.at);
                 for (_, lifetime) in self.acls.iter_mut().filter(|(acl, _)| *acl == change.acl) {
                     lifetime.end = lifetime.end.min(end);
                 }
                 self.acls
                     .extend(change.exists.then(|| (change.acl.clone(), end..NO_END)));
             }
-            (Event::AccessDecided(decision), Some(settings)) => self.judge(context, settings, decision),
+            (Event::AccessDecided(decision), Some(settings)) => self.judge(ctx, settings, decision),
             _ => {}
         }
     }
 
-    fn authorized_traffic(&mut self, context: &mut Context<'_>, model: &Model, link: Link, traffic: Traffic<'_>) {
+    fn authorized_traffic(&mut self, ctx: &mut Context<'_>, model: &Model, link: Link, traffic: Traffic<'_>) {
         let Link { number, client, server } = link;
         let contract = &model.contract;
         // The checks cannot see which user a connection authenticated as.
@@ -94,7 +94,7 @@ impl Rule for AccessDecisions {
                         .errors()
                         .is_empty()
                 });
-                let applied = self.applied(context, server).end;
+                let applied = self.applied(ctx, server).end;
                 self.open.insert((number, id), (applied, requirements));
             }
             Traffic::Responded(id, response) => {
@@ -118,7 +118,7 @@ impl Rule for AccessDecisions {
         }
     }
 
-    fn tick(&mut self, context: &mut Context<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
+    fn tick(&mut self, ctx: &mut Context<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
         let Some(settings) = &model.contract.authorizer else {
             return;
         };
@@ -149,14 +149,14 @@ impl Rule for AccessDecisions {
                     name,
                     ..
                 } = requirement;
-                violation!(context, context.nodes.named(server), Check::WrongAuthorization => SERVED,
+                violation!(ctx, ctx.nodes.named(server), Check::WrongAuthorization => SERVED,
                     "served {api:?} to user {user}, who lacks {operation:?} on {resource_type:?}:{name}");
             }
         }
     }
 
-    fn finish(&mut self, context: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
-        self.tick(context, model, &[], &[]);
+    fn finish(&mut self, ctx: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
+        self.tick(ctx, model, &[], &[]);
     }
 }
 
@@ -168,8 +168,8 @@ impl AccessDecisions {
             .map(|(acl, _)| acl)
     }
 
-    fn applied(&mut self, context: &Context<'_>, node: NodeId) -> &mut Applied {
-        let started = Some(context.nodes.started_at(node));
+    fn applied(&mut self, ctx: &Context<'_>, node: NodeId) -> &mut Applied {
+        let started = Some(ctx.nodes.started_at(node));
         let applied = self.nodes.entry(node).or_default();
         if applied.started != started {
             *applied = Applied {
@@ -181,9 +181,9 @@ impl AccessDecisions {
     }
 
     #[cold]
-    fn judge(&mut self, context: &mut Context<'_>, settings: &Authorization, decision: &AccessDecided) {
-        let end = self.applied(context, context.node).end;
-        let applied = &self.nodes[&context.node];
+    fn judge(&mut self, ctx: &mut Context<'_>, settings: &Authorization, decision: &AccessDecided) {
+        let end = self.applied(ctx, ctx.node).end;
+        let applied = &self.nodes[&ctx.node];
         let mut missing = self.committed.range(end..);
         let is_unloaded = missing.next().is_some_and(|(_, at)| Some(*at) < applied.started);
         let required = requirement(decision.operation, decision.resource_type, &decision.name);
@@ -203,11 +203,9 @@ impl AccessDecisions {
             (Reason::Unprotected, false) => (DENIED, "it has no ACL and is open to everyone".to_owned()),
             _ => return,
         };
-        context
-            .name()
-            .violation(context, Check::WrongAuthorization, category, || {
-                format!("{decision}, although {although}")
-            });
+        ctx.name().violation(ctx, Check::WrongAuthorization, category, || {
+            format!("{decision}, although {although}")
+        });
     }
 }
 

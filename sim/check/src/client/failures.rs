@@ -31,18 +31,18 @@ pub(crate) struct FailedConsumers {
 impl Rule for FailedConsumers {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn group_response_received(&mut self, context: &mut Context<'_>, _: &Model, request: &Request, _: &Response) {
+    fn group_response_received(&mut self, ctx: &mut Context<'_>, _: &Model, request: &Request, _: &Response) {
         match request {
             Request::ConsumerGroupHeartbeat(heartbeat) if heartbeat.member_epoch == GroupEpoch::ZERO => {
-                self.had_epoch.remove(&context.node);
+                self.had_epoch.remove(&ctx.node);
             }
-            Request::ConsumerGroupHeartbeat(_) => _ = self.had_epoch.insert(context.node),
+            Request::ConsumerGroupHeartbeat(_) => _ = self.had_epoch.insert(ctx.node),
             _ => {}
         }
     }
 
-    fn finish(&mut self, context: &mut Context<'_>, model: &Model, end: &Finish<'_>) {
-        let nodes = context.nodes;
+    fn finish(&mut self, ctx: &mut Context<'_>, model: &Model, end: &Finish<'_>) {
+        let nodes = ctx.nodes;
         for (&node, failed) in &model.clients.failed {
             if end.cut_off.is_some() || failed.is_early && (nodes.is_up(node) || nodes.was_stopped(node)) {
                 continue;
@@ -82,7 +82,7 @@ impl Rule for FailedConsumers {
                     advice_for(library, *error),
                 ),
             };
-            let classification = match (failed.fenced_by, &failed.failure) {
+            let class = match (failed.fenced_by, &failed.failure) {
                 (Some(clause), _) => clause.into(),
                 (None, ConsumerFailure::JoinRejected(_, ErrorCode::GroupIdNotFound))
                     if self.had_epoch.contains(&node) =>
@@ -91,9 +91,8 @@ impl Rule for FailedConsumers {
                 }
                 (None, _) => Classification::Violation,
             };
-            context
-                .earlier(failed.at)
-                .finding(check, classification, &category, &Notes::default(), || {
+            ctx.earlier(failed.at)
+                .finding(check, class, &category, &Notes::default(), || {
                     Evidence::from(with_advice(text.clone(), advice.as_deref())).because(failed.at, text)
                 });
         }
@@ -186,12 +185,12 @@ impl FailedSends {
 impl Rule for FailedSends {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn event(&mut self, context: &mut Context<'_>, _: &Model, event: &Event) {
+    fn event(&mut self, ctx: &mut Context<'_>, _: &Model, event: &Event) {
         match event {
             Event::AclChanged(change) => {
                 self.acl_changes
                     .entry(change.offset)
-                    .or_insert_with(|| (context.at.time, AclChanged::clone(change)));
+                    .or_insert_with(|| (ctx.at.time, AclChanged::clone(change)));
             }
             Event::AccessDecided(decision) if !decision.is_allowed => {
                 let denied = self.denied.entry(decision.user.clone()).or_default();
@@ -201,15 +200,15 @@ impl Rule for FailedSends {
         }
     }
 
-    fn finish(&mut self, context: &mut Context<'_>, model: &Model, end: &Finish<'_>) {
+    fn finish(&mut self, ctx: &mut Context<'_>, model: &Model, end: &Finish<'_>) {
         /// The minimum number of sends for a finding, if their outcome is unknown or they came after the faults. Fewer
         /// could be chance.
         const MANY: u64 = 5;
-        let nodes = context.nodes;
+        let nodes = ctx.nodes;
         // Whether both the first and the last failed send timed out during an outage, which may be several crashes in a
         // row.
-        let is_outage = |context: &Context<'_>, node, failures: SendFailures| {
-            let was_down = |sent: At, ended: At| context.was_outage(model, node, sent.time, ended.time);
+        let is_outage = |ctx: &Context<'_>, node, failures: SendFailures| {
+            let was_down = |sent: At, ended: At| ctx.was_outage(model, node, sent.time, ended.time);
             // A batch for a partition that the recreated topic lacks waits until it expires.
             let has_lost_partition =
                 |topic| model.has_lost_partition(&model.sends.topic_at(topic).0, node, failures.last_sent.time);
@@ -247,7 +246,7 @@ impl Rule for FailedSends {
                 && (ever.failed > 0 || ever.unknown >= MANY)
                 && !ever
                     .failures
-                    .is_some_and(|failures| is_outage(context, *node, failures) || is_revocation(*node, failures))
+                    .is_some_and(|failures| is_outage(ctx, *node, failures) || is_revocation(*node, failures))
                 && !has_committed()
             {
                 (ever, "")
@@ -269,16 +268,15 @@ impl Rule for FailedSends {
             let (name, count) = (nodes.named(*node), counts.failed + counts.unknown);
             let category = format!("no send of a producer succeeds ({})", error_name(failures.error));
             let is_stranded = |topic| model.is_topic_stranded(&model.sends.topic_at(topic).0);
-            let classification =
-                if failures.error == ErrorCode::RequestTimedOut && failures.topic.is_some_and(is_stranded) {
-                    model.excuse_stranded()
-                } else {
-                    Classification::Violation
-                };
-            let context = &mut context.earlier(failures.first);
-            context.counted_finding(
+            let class = if failures.error == ErrorCode::RequestTimedOut && failures.topic.is_some_and(is_stranded) {
+                model.excuse_stranded()
+            } else {
+                Classification::Violation
+            };
+            let ctx = &mut ctx.earlier(failures.first);
+            ctx.counted_finding(
                 Check::FailedSends,
-                classification,
+                class,
                 &category,
                 &Notes::default(),
                 Count::Plus(count),

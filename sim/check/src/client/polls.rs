@@ -21,13 +21,13 @@ pub(crate) struct Polls;
 impl Rule for Polls {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn polled(&mut self, context: &mut Context<'_>, model: &Model, records: &[PolledRecord], poll: &Poll) {
-        let (partition, node) = (&model.partitions[poll.partition], context.name());
+    fn polled(&mut self, ctx: &mut Context<'_>, model: &Model, records: &[PolledRecord], poll: &Poll) {
+        let (partition, node) = (&model.partitions[poll.partition], ctx.name());
         let (label, notes) = (&partition.label, &partition.notes);
         if poll.is_paused {
             let category = "poll returned records of a paused partition";
             let count = Count::records(records.iter().filter_map(|record| record.uid));
-            context.counted_finding(
+            ctx.counted_finding(
                 Check::PausedPoll,
                 Classification::Violation,
                 category,
@@ -44,13 +44,13 @@ impl Rule for Polls {
         for &(due, offset) in &poll.jumps {
             let text = || format!("{node} received offset {offset} of {label} when offset {due} was next");
             if offset < due {
-                context.violation(Check::NonmonotonicPoll, "a consumer went backwards", notes, text);
+                ctx.violation(Check::NonmonotonicPoll, "a consumer went backwards", notes, text);
                 continue;
             }
             let (total, count) = count_records(partition.due(due, offset, poll.isolation));
             let skipped = Unit::Records.show(total.max(1));
             let count = if total == 0 { Count::ONE } else { count };
-            context.counted_finding(
+            ctx.counted_finding(
                 Check::PollSkip,
                 Classification::Violation,
                 "a consumer skipped records",
@@ -70,7 +70,7 @@ impl Rule for Polls {
                     "nothing".to_owned(),
                 ),
             };
-            context.violation(Check::UncommittedRead, category, notes, || {
+            ctx.violation(Check::UncommittedRead, category, notes, || {
                 let (name, epoch, offset) = (record_name(record.uid), record.leader_epoch, record.offset);
                 format!("{node} received {name} of leader epoch {epoch} at offset {offset} of {label}, where {there} is committed")
             });
@@ -86,10 +86,10 @@ pub(crate) struct Seeks;
 impl Rule for Seeks {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn polled(&mut self, context: &mut Context<'_>, model: &Model, records: &[PolledRecord], poll: &Poll) {
+    fn polled(&mut self, ctx: &mut Context<'_>, model: &Model, records: &[PolledRecord], poll: &Poll) {
         let Some((spec, _)) = poll.before.lookup else { return };
-        let (partition, node) = (&model.partitions[poll.partition], context.name());
-        context.violation(
+        let (partition, node) = (&model.partitions[poll.partition], ctx.name());
+        ctx.violation(
             Check::UnexplainedReset,
             "a consumer kept its old position after a seek",
             &partition.notes,
@@ -104,17 +104,14 @@ impl Rule for Seeks {
         );
     }
 
-    fn position_reset(&mut self, context: &mut Context<'_>, model: &Model, event: &PositionReset) {
-        if let Some((partition, cursor)) = model.cursor_before(context, event)
+    fn position_reset(&mut self, ctx: &mut Context<'_>, model: &Model, event: &PositionReset) {
+        if let Some((partition, cursor)) = model.cursor_before(ctx, event)
             && let (ResetCause::Seek, Some((spec, requested_at))) = (event.cause, cursor.lookup)
             && !(partition.listed.iter())
                 .any(|of| (of.spec, of.offset) == (spec, event.to) && of.at.step > requested_at.step)
         {
-            let (node, category) = (
-                context.name(),
-                "a consumer moved to an offset that it was not asked for",
-            );
-            context.violation(Check::UnexplainedReset, category, &partition.notes, || {
+            let (node, category) = (ctx.name(), "a consumer moved to an offset that it was not asked for");
+            ctx.violation(Check::UnexplainedReset, category, &partition.notes, || {
                 let (to, label, target) = (event.to, &partition.label, describe::seek_target(spec));
                 format!("{node} moved to offset {to} of {label} after a seek {target}, but no leader has returned that offset since")
             });
@@ -133,16 +130,16 @@ pub(crate) struct TruncationDetection {
 impl Rule for TruncationDetection {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn polled(&mut self, context: &mut Context<'_>, model: &Model, records: &[PolledRecord], poll: &Poll) {
+    fn polled(&mut self, ctx: &mut Context<'_>, model: &Model, records: &[PolledRecord], poll: &Poll) {
         let partition = &model.partitions[poll.partition];
         if poll.before.epoch.is_none()
-            && let Some((_, at_poll)) = self.unvalidated.get_mut(&(context.node, partition.id))
+            && let Some((_, at_poll)) = self.unvalidated.get_mut(&(ctx.node, partition.id))
         {
             at_poll.get_or_insert(newest_epoch(partition));
         }
         if let Some((offset, epoch)) = poll.before.resumed.filter(|(offset, _)| *offset == records[0].offset) {
             self.check_epoch(
-                (context, model),
+                (ctx, model),
                 partition,
                 offset,
                 epoch,
@@ -163,7 +160,7 @@ impl Rule for TruncationDetection {
                 && committed.is_some_and(|of| (of.uid, of.epoch) == (record.uid, record.leader_epoch))
             {
                 self.check_epoch(
-                    (context, model),
+                    (ctx, model),
                     partition,
                     offset,
                     epoch,
@@ -174,8 +171,8 @@ impl Rule for TruncationDetection {
         }
     }
 
-    fn position_reset(&mut self, context: &mut Context<'_>, model: &Model, event: &PositionReset) {
-        let key = (context.node, event.partition);
+    fn position_reset(&mut self, ctx: &mut Context<'_>, model: &Model, event: &PositionReset) {
+        let key = (ctx.node, event.partition);
         match model.find(event.partition) {
             Some(partition) if event.leader_epoch.is_none() => {
                 self.unvalidated.insert(key, (newest_epoch(partition), None))
@@ -185,9 +182,7 @@ impl Rule for TruncationDetection {
         let (ResetCause::Truncated, Some(_)) = (event.cause, event.from) else {
             return;
         };
-        let Some((partition, Some(epoch))) = model
-            .cursor_before(context, event)
-            .map(|(of, cursor)| (of, cursor.epoch))
+        let Some((partition, Some(epoch))) = model.cursor_before(ctx, event).map(|(of, cursor)| (of, cursor.epoch))
         else {
             return;
         };
@@ -204,8 +199,8 @@ impl Rule for TruncationDetection {
                 .map_or(Offset::ZERO, |last| last.next)
         });
         if let Some(end) = epoch_ends.min().filter(|end| event.to < *end) {
-            let (node, category) = (context.name(), "a consumer did not resume where the log was truncated");
-            context.violation(Check::UnexplainedReset, category, &partition.notes, || {
+            let (node, category) = (ctx.name(), "a consumer did not resume where the log was truncated");
+            ctx.violation(Check::UnexplainedReset, category, &partition.notes, || {
                 let (to, label) = (event.to, &partition.label);
                 format!("{node} went back to offset {to} of {label}, although leader epoch {epoch}, which it had read, ends at {end}")
             });
@@ -218,7 +213,7 @@ impl TruncationDetection {
     /// a later epoch.
     fn check_epoch(
         &self,
-        (context, model): (&mut Context<'_>, &Model),
+        (ctx, model): (&mut Context<'_>, &Model),
         partition: &Partition,
         position: Offset,
         epoch: LeaderEpoch,
@@ -230,9 +225,9 @@ impl TruncationDetection {
             .at(position.plus(-1))
             .filter(|_| position > partition.deleted_below);
         if let Some(below) = below.filter(|below| below.epoch > epoch) {
-            let (node, label) = (context.name(), &partition.label);
-            let client = model.wire.clients.get(context.node);
-            let classification = match self.unvalidated.get(&(context.node, partition.id)) {
+            let (node, label) = (ctx.name(), &partition.label);
+            let client = model.wire.clients.get(ctx.node);
+            let class = match self.unvalidated.get(&(ctx.node, partition.id)) {
                 _ if client.is_some_and(|client| Behaviour::SkipsValidation.applies_to(client.library())) => {
                     Clause::UnvalidatedPosition.into()
                 }
@@ -241,7 +236,7 @@ impl TruncationDetection {
                 }
                 _ => Classification::Violation,
             };
-            context.finding(Check::UndetectedTruncation, classification, category, &partition.notes, || {
+            ctx.finding(Check::UndetectedTruncation, class, category, &partition.notes, || {
             format!(
                 "{node} continued at offset {position} of {label} after a record of leader epoch {epoch}, but the log has leader epoch {} there",
                 below.epoch

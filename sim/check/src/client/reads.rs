@@ -16,32 +16,32 @@ impl Rule for LeaderReads {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn fetch_served(&mut self, context: &mut Context<'_>, model: &Model, event: &FetchServed) {
+    fn fetch_served(&mut self, ctx: &mut Context<'_>, model: &Model, event: &FetchServed) {
         if event.from < event.to {
-            fetch_served(context, model, event);
+            fetch_served(ctx, model, event);
         }
     }
 
-    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, ctx: &mut Context<'_>, model: &Model, event: &Event) {
         if let Event::OffsetListed(payload) = event {
-            offset_listed(context, model, payload);
+            offset_listed(ctx, model, payload);
         }
     }
 }
 
-fn fetch_served(context: &mut Context<'_>, model: &Model, event: &FetchServed) {
+fn fetch_served(ctx: &mut Context<'_>, model: &Model, event: &FetchServed) {
     let Some(partition) = model.find(event.partition) else {
         return;
     };
     let limit = event.high_watermark.min(partition.committed_log.ever_end);
     if event.to > limit {
         let is_follower = |slot| partition.replica(slot).leading.is_none();
-        let category = match partition.slot_of(context.node).is_some_and(is_follower) {
+        let category = match partition.slot_of(ctx.node).is_some_and(is_follower) {
             true => "a follower served records above the high watermark",
             false => "a leader served records above the high watermark",
         };
-        let node = context.name();
-        context.violation(Check::UncommittedRead, category, &partition.notes, || {
+        let node = ctx.name();
+        ctx.violation(Check::UncommittedRead, category, &partition.notes, || {
             format!(
                 "{node} served {} up to offset {}, but the high watermark is {limit}",
                 partition.label, event.to
@@ -50,11 +50,11 @@ fn fetch_served(context: &mut Context<'_>, model: &Model, event: &FetchServed) {
     }
 }
 
-fn offset_listed(context: &mut Context<'_>, model: &Model, event: &OffsetListed) {
+fn offset_listed(ctx: &mut Context<'_>, model: &Model, event: &OffsetListed) {
     let Some(partition) = model.find(event.partition) else {
         return;
     };
-    let Some(replica) = partition.replica_on(context.node) else {
+    let Some(replica) = partition.replica_on(ctx.node) else {
         return;
     };
     let (log, offset, committed_log) = (&replica.replica_log, event.offset, &partition.committed_log);
@@ -64,7 +64,7 @@ fn offset_listed(context: &mut Context<'_>, model: &Model, event: &OffsetListed)
     let end = |end| format!("as the end, but the log is committed up to {end}");
     let min = match event.isolation {
         IsolationLevel::ReadUncommitted => committed_log.end(),
-        IsolationLevel::ReadCommitted => partition.min_stable_offset(Some(context.node), committed_log.end()),
+        IsolationLevel::ReadCommitted => partition.min_stable_offset(Some(ctx.node), committed_log.end()),
     };
     let (check, category, why) = match event.spec {
         OffsetSpec::Earliest if offset != log.start => {
@@ -97,8 +97,8 @@ fn offset_listed(context: &mut Context<'_>, model: &Model, event: &OffsetListed)
         }
         _ => return,
     };
-    let node = context.name();
-    context.violation(check, category, &partition.notes, || {
+    let node = ctx.name();
+    ctx.violation(check, category, &partition.notes, || {
         format!("{node} returned offset {offset} of {} {why}", partition.label)
     });
 }

@@ -33,18 +33,18 @@ impl Rule for ProducerAcks {
         }
     }
 
-    fn batch_completed(&mut self, context: &mut Context<'_>, model: &Model, event: &BatchCompleted) {
+    fn batch_completed(&mut self, ctx: &mut Context<'_>, model: &Model, event: &BatchCompleted) {
         if event.error.is_ok() {
-            self.completed(context, model, event);
+            self.completed(ctx, model, event);
         }
     }
 }
 
 impl ProducerAcks {
-    fn completed(&mut self, context: &mut Context<'_>, model: &Model, event: &BatchCompleted) {
+    fn completed(&mut self, ctx: &mut Context<'_>, model: &Model, event: &BatchCompleted) {
         if model
             .sends
-            .guarantee_of(context.node)
+            .guarantee_of(ctx.node)
             .is_none_or(|guarantee| guarantee.acks == Acks::None)
         {
             return;
@@ -54,11 +54,11 @@ impl ProducerAcks {
             acked.remove(index);
             return;
         }
-        let node = context.name();
+        let node = ctx.name();
         let none = Notes::default();
         let category = "a producer reported a batch as stored that no leader acknowledged";
         let notes = model.find(event.partition).map_or(&none, |partition| &partition.notes);
-        context.violation(Check::UnfoundedAck, category, notes, || {
+        ctx.violation(Check::UnfoundedAck, category, notes, || {
             let at = event
                 .base_offset
                 .map_or_else(String::new, |base| format!(" at offset {base}"));
@@ -77,21 +77,21 @@ pub(crate) struct Responses;
 impl Rule for Responses {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Requests;
 
-    fn neglected(&mut self, context: &mut Context<'_>, _: &Model, client: NodeId, how: ResponseAnomaly) {
-        let (node, name) = (context.name(), context.nodes.named(client));
+    fn neglected(&mut self, ctx: &mut Context<'_>, _: &Model, client: NodeId, how: ResponseAnomaly) {
+        let (node, name) = (ctx.name(), ctx.nodes.named(client));
         match how {
             // Kafka's clients match each response with their oldest in-flight request.
             ResponseAnomaly::Overtaken => {
-                violation!(context, node, Check::ResponseOrder => "responses on one connection are out of order",
+                violation!(ctx, node, Check::ResponseOrder => "responses on one connection are out of order",
                     "responded to a request from {name} before an earlier one on the same connection");
             }
             ResponseAnomaly::TimedOutEarly(api, waited, timeout) => {
-                violation!(context, node, Check::Unanswered => "a request timed out too early",
+                violation!(ctx, node, Check::Unanswered => "a request timed out too early",
                     "timed out a {api:?} request from {name} after {}, but its timeout is {}",
                     show_seconds(waited), show_seconds(timeout));
             }
-            ResponseAnomaly::Unanswered(api, waited) if is_response_overdue(context, client, api, waited) => {
-                violation!(context, node, Check::Unanswered => "a request got no response",
+            ResponseAnomaly::Unanswered(api, waited) if is_response_overdue(ctx, client, api, waited) => {
+                violation!(ctx, node, Check::Unanswered => "a request got no response",
                     "had not responded to a {api:?} request from {name} when the client gave up after {}",
                     show_seconds(waited));
             }
@@ -100,7 +100,7 @@ impl Rule for Responses {
     }
 }
 
-fn is_response_overdue(context: &Context<'_>, client: NodeId, api: ApiKey, waited: Duration) -> bool {
+fn is_response_overdue(ctx: &Context<'_>, client: NodeId, api: ApiKey, waited: Duration) -> bool {
     // These requests may block: members wait for each other, producers and transaction coordinators for followers, and
     // consumers for records.
     let may_wait = matches!(
@@ -113,5 +113,5 @@ fn is_response_overdue(context: &Context<'_>, client: NodeId, api: ApiKey, waite
         Excuses::AnyFault,
         waited + slack::RECOVERY * 3,
     );
-    !may_wait && waited >= slack::PROGRESS * 2 && context.is_overdue(recovery)
+    !may_wait && waited >= slack::PROGRESS * 2 && ctx.is_overdue(recovery)
 }

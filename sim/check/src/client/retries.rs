@@ -48,27 +48,27 @@ struct Retried {
 impl Rule for Retries {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn batch_sent(&mut self, context: &mut Context<'_>, model: &Model, event: &BatchSent) {
-        self.last_sent.insert(context.node, context.at.time);
+    fn batch_sent(&mut self, ctx: &mut Context<'_>, model: &Model, event: &BatchSent) {
+        self.last_sent.insert(ctx.node, ctx.at.time);
         if event.attempt > 1 && event.base_sequence != Sequence::NONE {
-            self.retried(context, model, event);
+            self.retried(ctx, model, event);
         }
     }
 
-    fn batch_completed(&mut self, context: &mut Context<'_>, model: &Model, event: &BatchCompleted) {
-        self.completed(context, model, event);
+    fn batch_completed(&mut self, ctx: &mut Context<'_>, model: &Model, event: &BatchCompleted) {
+        self.completed(ctx, model, event);
     }
 
     /// Checks that sends expire even if they are never retried, once the metadata and delivery timeouts have passed.
-    fn tick(&mut self, context: &mut Context<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
-        self.note_stale_connects(context, model);
+    fn tick(&mut self, ctx: &mut Context<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
+        self.note_stale_connects(ctx, model);
         for (node, oldest) in model.sends.oldest_of_each() {
             let Some(config) = model.wire.clients.producer(node) else {
                 continue;
             };
             let send = model.sends.sends.at(oldest);
             let timeout = metadata_timeout(config) + longest_delivery(config);
-            check_expiry(context, model, node, send.invoked, timeout, || {
+            check_expiry(ctx, model, node, send.invoked, timeout, || {
                 model.sends.record(send).to_string()
             });
         }
@@ -76,10 +76,10 @@ impl Rule for Retries {
 }
 
 impl Retries {
-    fn retried(&mut self, context: &mut Context<'_>, model: &Model, event: &BatchSent) {
-        let (now, node, attempt) = (context.at.time, context.name(), event.attempt);
-        let batches = self.retried.entry((context.node, event.partition)).or_default();
-        batches.retain(|batch| batch.first_retry.time >= context.nodes.started_at(context.node).time);
+    fn retried(&mut self, ctx: &mut Context<'_>, model: &Model, event: &BatchSent) {
+        let (now, node, attempt) = (ctx.at.time, ctx.name(), event.attempt);
+        let batches = self.retried.entry((ctx.node, event.partition)).or_default();
+        batches.retain(|batch| batch.first_retry.time >= ctx.nodes.started_at(ctx.node).time);
         // Match on the attempt too, because a sequence number may be reused.
         let Some(batch) = batches
             .iter_mut()
@@ -88,7 +88,7 @@ impl Retries {
             return batches.push(Retried {
                 sequence: event.base_sequence,
                 attempts: attempt,
-                first_retry: context.at,
+                first_retry: ctx.at,
                 last: (now, event.to),
                 early_retries: 0,
             });
@@ -97,64 +97,63 @@ impl Retries {
         batch.attempts = attempt;
         let Some((guarantee, config)) = model
             .sends
-            .guarantee_of(context.node)
-            .zip(model.wire.clients.producer(context.node))
+            .guarantee_of(ctx.node)
+            .zip(model.wire.clients.producer(ctx.node))
         else {
             return;
         };
-        let pause = context.nodes.clocks.elapsed(context.node, last, now);
+        let pause = ctx.nodes.clocks.elapsed(ctx.node, last, now);
         // If the library reuses sequence numbers, the previous attempt may have been for another batch.
         let is_same_batch = !Behaviour::ReusesSequences.applies_to(config.trial_client);
         let is_early = is_same_batch && to == event.to && pause < guarantee.min_backoff(attempt - 1);
         batch.early_retries = if is_early { batch.early_retries + 1 } else { 0 };
         if batch.early_retries == EARLY_RETRY_LIMIT {
-            let to = context.nodes.named(to);
-            violation!(context, node, Check::L11 => "a producer retries a batch sooner than its back-off allows",
+            let to = ctx.nodes.named(to);
+            violation!(ctx, node, Check::L11 => "a producer retries a batch sooner than its back-off allows",
                 "sent attempt {attempt} of a batch to {to} only {} after the previous one", show_seconds(pause));
         }
         check_expiry(
-            context,
+            ctx,
             model,
-            context.node,
+            ctx.node,
             batch.first_retry,
             longest_delivery(config),
             || "a retried batch".to_owned(),
         );
     }
 
-    fn note_stale_connects(&mut self, context: &Context<'_>, model: &Model) {
+    fn note_stale_connects(&mut self, ctx: &Context<'_>, model: &Model) {
         for connection in model.wire.connections.open() {
             let Link { client, server, .. } = connection.link;
             if let Some(since) = connection.opening
                 && let Some(library) = model.wire.clients.get(client)
                 // The timeout has up to 20 % of jitter.
-                && context.at.time.since(since) <= library.timing.setup_timeout * 6 / 5
-                && context.is_excused(Scope::Node(server), Excuses::Downtime, since, since)
+                && ctx.at.time.since(since) <= library.timing.setup_timeout * 6 / 5
+                && ctx.is_excused(Scope::Node(server), Excuses::Downtime, since, since)
             {
-                self.last_stale_connect.insert(client, context.at.time);
+                self.last_stale_connect.insert(client, ctx.at.time);
             }
         }
     }
 
-    fn completed(&mut self, context: &mut Context<'_>, model: &Model, event: &BatchCompleted) {
+    fn completed(&mut self, ctx: &mut Context<'_>, model: &Model, event: &BatchCompleted) {
         // A busy producer may expire batches that it never had a chance to send.
         let is_idle = || {
-            context
-                .at
+            ctx.at
                 .time
-                .since(self.last_sent.get(&context.node).copied().unwrap_or_default())
+                .since(self.last_sent.get(&ctx.node).copied().unwrap_or_default())
                 > slack::RECOVERY
         };
         if is_retriable(event.error)
             && (event.attempts >= 2 || is_idle())
-            && let Some(config) = model.wire.clients.producer(context.node)
+            && let Some(config) = model.wire.clients.producer(ctx.node)
         {
-            let last_stale_connect = self.last_stale_connect.get(&context.node).copied();
-            check_give_up(context, model, event, retry_window(config), last_stale_connect);
+            let last_stale_connect = self.last_stale_connect.get(&ctx.node).copied();
+            check_give_up(ctx, model, event, retry_window(config), last_stale_connect);
         }
         if let Some(batches) = self
             .retried
-            .get_mut(&(context.node, event.partition))
+            .get_mut(&(ctx.node, event.partition))
             .filter(|_| event.attempts > 0)
         {
             // After a failure, later batches may reuse the failed batch's sequence numbers.
@@ -165,19 +164,19 @@ impl Retries {
 
 /// Checks that a producer does not hold on to a record or a batch for longer than `timeout` after it was `sent`.
 fn check_expiry(
-    context: &mut Context<'_>,
+    ctx: &mut Context<'_>,
     model: &Model,
     node: NodeId,
     sent: At,
     timeout: Duration,
     name: impl Fn() -> String,
 ) {
-    let now = context.at;
+    let now = ctx.at;
     let deadline = Deadline::timer(node, sent.time, timeout + slack::PROGRESS);
-    if context.is_overdue(deadline) && !model.wire.clients.may_be_held(node, now.time) {
-        let producer = context.nodes.named(node);
+    if ctx.is_overdue(deadline) && !model.wire.clients.may_be_held(node, now.time) {
+        let producer = ctx.nodes.named(node);
         let category = "a producer does not expire a batch in time";
-        context.bare_violation(Check::L5, category, || {
+        ctx.bare_violation(Check::L5, category, || {
             let waits = format!(
                 "{producer} was still waiting for {} to be acknowledged or to expire",
                 name()
@@ -193,13 +192,13 @@ fn check_expiry(
 
 /// Checks that a producer had a valid reason to give up on a batch, which it could retry for `timeout`.
 fn check_give_up(
-    context: &mut Context<'_>,
+    ctx: &mut Context<'_>,
     model: &Model,
     event: &BatchCompleted,
     timeout: Duration,
     last_stale_connect: Option<SimTime>,
 ) {
-    let (producer, node, config) = (context.node, context.name(), &model.config);
+    let (producer, node, config) = (ctx.node, ctx.name(), &model.config);
     let text = |why: String| {
         format!(
             "{node} gave up on a batch for {} with {}, although {why}",
@@ -208,12 +207,12 @@ fn check_give_up(
         )
     };
     let client = model.wire.clients.get(producer);
-    let refused = Harm::RefusedSequence.since(context.ago(timeout)).node(producer);
-    if let Some(classification @ Classification::Allowed(..)) =
+    let refused = Harm::RefusedSequence.since(ctx.ago(timeout)).node(producer);
+    if let Some(class @ Classification::Allowed(..)) =
         model.find(event.partition).map(|partition| partition.excuse(refused))
     {
         let category = "a batch expired while sequence numbers were refused";
-        return context.finding(Check::L5, classification, category, &Notes::default(), || {
+        return ctx.finding(Check::L5, class, category, &Notes::default(), || {
             text("its leader was up: the leader expected another batch first, and refused every retry".to_owned())
         });
     }
@@ -232,7 +231,7 @@ fn check_give_up(
     // A restarted broker waits for its old session to expire, and the wait restarts with each controller change.
     let session = millis(config.broker_session_timeout_ms + 2 * config.broker_heartbeat_interval_ms);
     let recovery = slack::RECOVERY.max(session + slack::PROGRESS);
-    let (scope, now) = (Scope::ServersAnd(producer), context.at.time);
+    let (scope, now) = (Scope::ServersAnd(producer), ctx.at.time);
     if !context.is_excused(scope, Excuses::AnyFault, now, now) {
         let budget = recovery.max(timeout / 2);
         let since = model.quorum.led_since().max(partition.guarantee.since.min(now));
@@ -246,14 +245,14 @@ fn check_give_up(
             // While a client is connecting to one broker, it requests no metadata from others.
             .chain(last_stale_connect)
             .fold(since, SimTime::max);
-        if context.is_overdue(Deadline::new(scope, Excuses::AnyFault, since, budget).without_slack()) {
+        if ctx.is_overdue(Deadline::new(scope, Excuses::AnyFault, since, budget).without_slack()) {
             // A transaction cannot proceed while one of its partitions has no leader.
             let last = model
                 .transactions
                 .begun
                 .values()
                 .rfind(|transaction| transaction.node == producer);
-            let classification =
+            let class =
                 if partition.is_stranded() || last.is_some_and(|transaction| model.sends_to_stranded(transaction)) {
                     model.excuse_stranded()
                 } else {
@@ -261,14 +260,14 @@ fn check_give_up(
                     Classification::any(id.map(|id| model.classify_refused_markers(id)))
                 };
             let category = "a producer gave up on a batch without a cause";
-            context.finding(Check::L5, classification, category, &Notes::default(), || {
+            ctx.finding(Check::L5, class, category, &Notes::default(), || {
                 text(format!("there had been no fault for {}", show_seconds(budget)))
             });
         }
         return;
     }
     // From here on, some brokers are down. Without a controller, a broker cannot allocate producer ids.
-    if client.is_some_and(|client| client.denied_id_by.is_some()) && !model.quorum.works(context.nodes, now) {
+    if client.is_some_and(|client| client.denied_id_by.is_some()) && !model.quorum.works(ctx.nodes, now) {
         return;
     }
     // A transactional batch also waits for its coordinator, and for the previous transaction's markers.
@@ -291,8 +290,8 @@ fn check_give_up(
         .partitions
         .iter()
         .filter(|of| of.deleted.is_none() && leader(of) == leader(partition));
-    if neighbours.all(|of| context.is_overdue(found.requiring_leader(context, of))) {
-        context.violation(
+    if neighbours.all(|of| ctx.is_overdue(found.requiring_leader(ctx, of))) {
+        ctx.violation(
             Check::L5,
             "a producer does not find the leader of a partition",
             &partition.notes,

@@ -75,8 +75,8 @@ impl Deadline {
     }
 
     /// Counts time only from when `partition` has had its current leader and enough replicas to commit.
-    pub fn requiring_leader(self, context: &Context<'_>, partition: &Partition) -> Deadline {
-        self.not_before(context.ago(partition.led_for(context).unwrap_or_default()))
+    pub fn requiring_leader(self, ctx: &Context<'_>, partition: &Partition) -> Deadline {
+        self.not_before(ctx.ago(partition.led_for(ctx).unwrap_or_default()))
     }
 
     fn not_before(self, time: SimTime) -> Deadline {
@@ -227,10 +227,10 @@ impl<K: Ord + Clone> Obligations<K> {
     }
 
     /// The obligations that have become overdue since the last call.
-    pub fn overdue(&mut self, context: &Context<'_>) -> Vec<(K, Deadline)> {
+    pub fn overdue(&mut self, ctx: &Context<'_>) -> Vec<(K, Deadline)> {
         let unreported = self.0.iter_mut().filter(|(_, open)| !open.is_reported);
         let overdue = unreported.filter_map(|(key, open)| {
-            open.is_reported = context.is_overdue(open.deadline);
+            open.is_reported = ctx.is_overdue(open.deadline);
             open.is_reported.then(|| (key.clone(), open.deadline))
         });
         overdue.collect()

@@ -127,7 +127,7 @@ fn a_fault_excuses_only_its_nodes_and_its_interval() {
     ];
     for (scope, excuses, timeline, expected) in table {
         let deadline = Deadline::new(scope, excuses, at(8).time, Duration::from_secs(6));
-        let first = (8..60).find(|second| evaluate(&timeline, *second, |context| context.is_overdue(deadline)));
+        let first = (8..60).find(|second| evaluate(&timeline, *second, |ctx| ctx.is_overdue(deadline)));
         assert_eq!(first, expected, "{scope:?} {excuses:?} {timeline:?}");
     }
 }
@@ -142,7 +142,7 @@ fn a_new_leader_after_a_move_restarts_the_budget_of_the_cluster_once() {
         (Scope::Node(OTHER_BROKER), Excuses::AnyFault, 15),
     ] {
         let is_overdue = |second: &u64| {
-            let context = Context {
+            let ctx = Context {
                 reporter: crate::rules::SETTLING,
                 policy: &Default::default(),
                 at: at(*second),
@@ -152,7 +152,7 @@ fn a_new_leader_after_a_move_restarts_the_budget_of_the_cluster_once() {
                 pending_witnesses: &mut Vec::new(),
                 observations: &mut Default::default(),
             };
-            context.is_overdue(Deadline::new(scope, excuses, at(8).time, Duration::from_secs(6)))
+            ctx.is_overdue(Deadline::new(scope, excuses, at(8).time, Duration::from_secs(6)))
         };
         assert_eq!((10..60).find(is_overdue), Some(expected), "{scope:?} {excuses:?}");
     }
@@ -161,8 +161,8 @@ fn a_new_leader_after_a_move_restarts_the_budget_of_the_cluster_once() {
 #[test]
 fn a_timer_is_early_by_the_clock_of_its_node() {
     let is_early = |timeline: &Timeline, since: u64| {
-        evaluate(timeline, since + 4, |context| {
-            context.is_early(BROKER, at(since).time, Duration::from_secs(6))
+        evaluate(timeline, since + 4, |ctx| {
+            ctx.is_early(BROKER, at(since).time, Duration::from_secs(6))
         })
     };
     assert!(!is_early(&drift(1_000_000, BROKER), 12));
@@ -174,7 +174,7 @@ fn a_timer_is_early_by_the_clock_of_its_node() {
 #[test]
 fn a_wall_clock_is_right_again_after_a_jump_but_keeps_what_it_gained_by_drift() {
     let error = |timeline: &Timeline, second| {
-        let error = evaluate(timeline, second, |context| context.clock_error(BROKER));
+        let error = evaluate(timeline, second, |ctx| ctx.clock_error(BROKER));
         (error.ahead, error.behind)
     };
     assert_eq!(error(&jump(90, BROKER), 15), (90_000, 0));
@@ -195,7 +195,7 @@ fn an_obligation_keeps_its_start_and_is_reported_once() {
         let mut current = vec![("stuck", deadline), ("interrupted", deadline)];
         current.retain(|(key, _)| *key == "stuck" || second != 3);
         obligations.renew(current);
-        let overdue = evaluate(&Vec::new(), second, |context| obligations.overdue(context));
+        let overdue = evaluate(&Vec::new(), second, |ctx| obligations.overdue(ctx));
         reported.extend(overdue.into_iter().map(|(key, _)| (key, second)));
     }
     assert_eq!(reported, [("stuck", 4), ("interrupted", 8)]);
@@ -215,11 +215,8 @@ fn congestion_excuses_only_its_node_and_its_interval() {
         (step, CLIENT, 29),
         (step, OTHER_CLIENT, 17),
     ] {
-        let is_overdue = |second: &u64| {
-            evaluate_congested(&Vec::new(), Some(congested), *second, |context| {
-                context.is_overdue(deadline)
-            })
-        };
+        let is_overdue =
+            |second: &u64| evaluate_congested(&Vec::new(), Some(congested), *second, |ctx| ctx.is_overdue(deadline));
         assert_eq!((0..60).find(is_overdue), Some(expected), "{deadline:?}, {congested}");
     }
 }
@@ -228,8 +225,8 @@ fn congestion_excuses_only_its_node_and_its_interval() {
 fn a_missed_write_is_excused_only_by_its_node_in_its_interval() {
     for (timeline, congested) in [(fault(Effect::Disturbance, BROKER), None), (Vec::new(), Some(BROKER))] {
         let could_write = |(node, from, until)| {
-            evaluate_congested(&timeline, congested, 30, |context| {
-                context.nodes.could_write(node, at(from).time, at(until).time)
+            evaluate_congested(&timeline, congested, 30, |ctx| {
+                ctx.nodes.could_write(node, at(from).time, at(until).time)
             })
         };
         let writes = [(BROKER, 9, 11), (BROKER, 5, 9), (BROKER, 21, 25), (OTHER_BROKER, 9, 11)];

@@ -22,7 +22,7 @@ pub(crate) struct SendOutcomes;
 impl Rule for SendOutcomes {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn sends_located(&mut self, context: &mut Context<'_>, model: &Model, is_drained: bool) {
+    fn sends_located(&mut self, ctx: &mut Context<'_>, model: &Model, is_drained: bool) {
         for send in model.sends.sends.values() {
             if let Some(ack) = model.sends.ack(send) {
                 // Nearly every record is where its ack says.
@@ -30,7 +30,7 @@ impl Rule for SendOutcomes {
                     .offset
                     .is_none_or(|offset| send.location() != Some((ack.partition, offset)))
                 {
-                    check_ack(context, model, send, ack, is_drained);
+                    check_ack(ctx, model, send, ack, is_drained);
                 }
             } else if let Outcome::Failed(error) = send.outcome
                 && let Some((partition, offset)) =
@@ -39,7 +39,7 @@ impl Rule for SendOutcomes {
             {
                 let location = RecordLocation::new(model, &model.partitions[partition], offset, Some(send.uid));
                 let category = "a failed write is committed";
-                location.violation(context, send.invoked, Check::FailedWriteVisible, category, || {
+                location.violation(ctx, send.invoked, Check::FailedWriteVisible, category, || {
                     let record = model.sends.record(send);
                     if error == ErrorCode::InvalidTxnState && model.transaction_of(send.uid).is_none() {
                         return format!(
@@ -57,17 +57,17 @@ impl Rule for SendOutcomes {
     }
 }
 
-fn check_ack(context: &mut Context<'_>, model: &Model, send: Send, ack: Ack, is_drained: bool) {
+fn check_ack(ctx: &mut Context<'_>, model: &Model, send: Send, ack: Ack, is_drained: bool) {
     let (partition, uid) = (&model.partitions[ack.partition], Some(send.uid));
     let at_offset = ack.offset.and_then(|offset| partition.committed_log.at(offset));
     if at_offset.is_some_and(|at_offset| at_offset.uid == uid) {
         return;
     }
     if send.location().is_none() {
-        loss::report(context, model, send, ack, is_drained);
+        loss::report(ctx, model, send, ack, is_drained);
     }
     let Some(offset) = ack.offset else {
-        return check_commit_before_ack(context, model, send, ack);
+        return check_commit_before_ack(ctx, model, send, ack);
     };
     let was_there = partition
         .committed_log
@@ -80,33 +80,28 @@ fn check_ack(context: &mut Context<'_>, model: &Model, send: Send, ack: Ack, is_
         return;
     }
     let location = RecordLocation::new(model, partition, offset, uid);
-    let classification = loss::classify_uncommitted(model, send, ack);
-    let (nodes, category) = (context.nodes, "an ack named an offset that holds another record");
+    let class = loss::classify_uncommitted(model, send, ack);
+    let (nodes, category) = (ctx.nodes, "an ack named an offset that holds another record");
     let other_location = other.map(|other| RecordLocation {
         uid: other.uid,
         ..location
     });
     let at = other_location.map_or(ack.at, |other| other.committed_or(ack.at));
-    location.report(
-        context,
-        at,
-        (Check::FalseAckOffset, classification.clone(), category),
-        || {
-            let at_offset = other.map_or_else(|| "nothing".to_owned(), |other| record_name(other.uid));
-            Evidence::from(format!(
-                "{} was acknowledged at this offset, but {at_offset} is committed there",
-                record_name(uid)
-            ))
-            .and(other_location.into_iter().flat_map(|other| other.history(nodes)))
-        },
-    );
+    location.report(ctx, at, (Check::FalseAckOffset, class.clone(), category), || {
+        let at_offset = other.map_or_else(|| "nothing".to_owned(), |other| record_name(other.uid));
+        Evidence::from(format!(
+            "{} was acknowledged at this offset, but {at_offset} is committed there",
+            record_name(uid)
+        ))
+        .and(other_location.into_iter().flat_map(|other| other.history(nodes)))
+    });
     if let Some(other) = other.filter(|other| was_observed(location, *other)) {
-        report_inconsistent(context, location, other.uid, ack.at, classification);
+        report_inconsistent(ctx, location, other.uid, ack.at, class);
     }
 }
 
 /// Checks that an `acks=all` send that succeeded without an offset was committed before its acknowledgement.
-fn check_commit_before_ack(context: &mut Context<'_>, model: &Model, send: Send, ack: Ack) {
+fn check_commit_before_ack(ctx: &mut Context<'_>, model: &Model, send: Send, ack: Ack) {
     let is_unique = model
         .sends
         .guarantee(send)
@@ -126,7 +121,7 @@ fn check_commit_before_ack(context: &mut Context<'_>, model: &Model, send: Send,
     if committed.step > ack.at.step {
         let category = "a producer reported a record as stored before it was committed";
         let location = RecordLocation::new(model, partition, offset, Some(send.uid));
-        location.violation(context, ack.at, Check::R13, category, || {
+        location.violation(ctx, ack.at, Check::R13, category, || {
             format!(
                 "{} was acknowledged at {} but committed only at {}",
                 model.sends.record(send),
@@ -148,31 +143,22 @@ pub(crate) struct ObservedOffsets {
 impl Rule for ObservedOffsets {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn polled(&mut self, context: &mut Context<'_>, _: &Model, _: &[PolledRecord], poll: &Poll) {
-        self.uncommitted.extend(
-            poll.uncommitted
-                .iter()
-                .map(|record| (context.at, poll.partition, *record)),
-        );
+    fn polled(&mut self, ctx: &mut Context<'_>, _: &Model, _: &[PolledRecord], poll: &Poll) {
+        self.uncommitted
+            .extend(poll.uncommitted.iter().map(|record| (ctx.at, poll.partition, *record)));
     }
 
-    fn finish(&mut self, context: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
+    fn finish(&mut self, ctx: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
         for &(at, index, PolledRecord { offset, uid, .. }) in &self.uncommitted {
             let location = RecordLocation::new(model, &model.partitions[index], offset, uid);
             if let Some(Outcome::Failed(error)) = uid.and_then(|uid| Some(model.sends.find(uid)?.outcome)) {
-                location.violation(
-                    context,
-                    at,
-                    Check::FailedWriteVisible,
-                    "a failed write was read",
-                    || {
-                        format!(
-                            "{} was delivered although its send failed with {}",
-                            record_name(uid),
-                            error_text(error)
-                        )
-                    },
-                );
+                location.violation(ctx, at, Check::FailedWriteVisible, "a failed write was read", || {
+                    format!(
+                        "{} was delivered although its send failed with {}",
+                        record_name(uid),
+                        error_text(error)
+                    )
+                });
             }
             if let Some(other) = location
                 .partition
@@ -180,7 +166,7 @@ impl Rule for ObservedOffsets {
                 .at(offset)
                 .filter(|other| other.uid != uid && was_observed(location, *other))
             {
-                report_inconsistent(context, location, other.uid, at, Classification::Violation);
+                report_inconsistent(ctx, location, other.uid, at, Classification::Violation);
             }
         }
         for partition in model.partitions.iter() {
@@ -197,13 +183,7 @@ impl Rule for ObservedOffsets {
                         && was_observed(location, before)
                         && was_observed(location, after)
                     {
-                        report_inconsistent(
-                            context,
-                            location,
-                            after.uid,
-                            lost.at,
-                            lost.classification(offset).clone(),
-                        );
+                        report_inconsistent(ctx, location, after.uid, lost.at, lost.class(offset).clone());
                     }
                 }
             }
@@ -222,20 +202,20 @@ fn was_observed(location: RecordLocation<'_>, record: Committed) -> bool {
 }
 
 fn report_inconsistent(
-    context: &mut Context<'_>,
+    ctx: &mut Context<'_>,
     location: RecordLocation<'_>,
     other: Option<Uid>,
     at: At,
-    classification: Classification,
+    class: Classification,
 ) {
     let (nodes, count) = (
-        context.nodes,
+        ctx.nodes,
         Count::id(digest_of(&(location.partition.id, location.offset))),
     );
     location.report_counting(
-        context,
+        ctx,
         RecordLocation { uid: other, ..location }.committed_or(at),
-        (Check::InconsistentOffset, classification, "two records at one offset"),
+        (Check::InconsistentOffset, class, "two records at one offset"),
         count,
         || {
             let text = format!(

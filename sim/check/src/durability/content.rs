@@ -22,15 +22,12 @@ pub(crate) struct Content {
 impl Rule for Content {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn polled(&mut self, context: &mut Context<'_>, _: &Model, _: &[PolledRecord], poll: &Poll) {
-        self.uncommitted.extend(
-            poll.uncommitted
-                .iter()
-                .map(|record| (context.at, poll.partition, *record)),
-        );
+    fn polled(&mut self, ctx: &mut Context<'_>, _: &Model, _: &[PolledRecord], poll: &Poll) {
+        self.uncommitted
+            .extend(poll.uncommitted.iter().map(|record| (ctx.at, poll.partition, *record)));
     }
 
-    fn batch_located(&mut self, context: &mut Context<'_>, model: &Model, located: &LocatedBatch) {
+    fn batch_located(&mut self, ctx: &mut Context<'_>, model: &Model, located: &LocatedBatch) {
         let (partition, sends) = (&model.partitions[located.partition], &model.sends);
         let batch = &partition.committed_log.batches[located.batch];
         let at = partition.committed_log.commits.at(located.batch).at;
@@ -45,28 +42,28 @@ impl Rule for Content {
                     && sends.ack(send).is_some_and(|ack| ack.partition == located.partition)
             };
             if !send.is_some_and(is_as_acked) {
-                check_record(context, location, at, fingerprint, "committed");
+                check_record(ctx, location, at, fingerprint, "committed");
             }
             if let Some(last) = send.filter(|_| record.offset.next() == batch.next) {
                 let first = located.records[0].send.map_or(last, |first| sends.sends.at(first));
-                check_timestamp(context, location, at, (first, last), batch.timestamp);
+                check_timestamp(ctx, location, at, (first, last), batch.timestamp);
             }
         }
     }
 
-    fn finish(&mut self, context: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
+    fn finish(&mut self, ctx: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
         for &(at, index, record) in &self.uncommitted {
             let location = RecordLocation::new(model, &model.partitions[index], record.offset, record.uid);
-            check_record(context, location, at, record.fingerprint, "delivered");
+            check_record(ctx, location, at, record.fingerprint, "delivered");
         }
     }
 }
 
-fn check_record(context: &mut Context<'_>, location: RecordLocation<'_>, at: At, fingerprint: u32, how: &str) {
+fn check_record(ctx: &mut Context<'_>, location: RecordLocation<'_>, at: At, fingerprint: u32, how: &str) {
     let (model, partition) = (location.model, location.partition);
     let Some(send) = location.uid.and_then(|uid| model.sends.find(uid)) else {
         let category = format!("a record that nobody sent was {how}");
-        return location.violation(context, at, Check::Phantom, &category, || {
+        return location.violation(ctx, at, Check::Phantom, &category, || {
             format!("{} was never sent", record_name(location.uid))
         });
     };
@@ -92,14 +89,14 @@ fn check_record(context: &mut Context<'_>, location: RecordLocation<'_>, at: At,
     } else {
         return;
     };
-    location.violation(context, at, Check::Corruption, category, || {
+    location.violation(ctx, at, Check::Corruption, category, || {
         format!("{} {why}", model.sends.record(send))
     });
 }
 
 /// A batch's largest timestamp lies between the send of its last record and its commit.
 fn check_timestamp(
-    context: &mut Context<'_>,
+    ctx: &mut Context<'_>,
     location: RecordLocation<'_>,
     committed: At,
     (first, last): (Send, Send),
@@ -109,8 +106,8 @@ fn check_timestamp(
     let Some(backdated) = sends.timestamp_lag(last) else {
         return;
     };
-    let earliest = context.nodes.wall(last.invoked.time).0 - backdated.as_millis() as i64 - CLOCK_SKEW_MS;
-    let latest = context.nodes.wall(committed.time).0 + CLOCK_SKEW_MS;
+    let earliest = ctx.nodes.wall(last.invoked.time).0 - backdated.as_millis() as i64 - CLOCK_SKEW_MS;
+    let latest = ctx.nodes.wall(committed.time).0 + CLOCK_SKEW_MS;
     if (earliest..=latest).contains(&largest.0) {
         return;
     }
@@ -121,10 +118,10 @@ fn check_timestamp(
         .iter()
         .map(|replica| replica.node)
         .chain([sends.nodes[last.program as usize]]);
-    let error = context.nodes.clocks.error(clocks, first.invoked.time, committed.time);
+    let error = ctx.nodes.clocks.error(clocks, first.invoked.time, committed.time);
     if !(earliest - error.behind..=latest + error.ahead).contains(&largest.0) {
         let category = "a record has a timestamp that nobody gave it";
-        location.violation(context, committed, Check::Corruption, category, || {
+        location.violation(ctx, committed, Check::Corruption, category, || {
             format!("the batch of {} has timestamp {}", sends.record(last), largest.0)
         });
     }

@@ -31,7 +31,7 @@ pub(crate) struct KeyPlacement {
 impl Rule for KeyPlacement {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn batch_located(&mut self, context: &mut Context<'_>, model: &Model, located: &LocatedBatch) {
+    fn batch_located(&mut self, ctx: &mut Context<'_>, model: &Model, located: &LocatedBatch) {
         let partition = &model.partitions[located.partition];
         let sends = &model.sends;
         let here = located.partition as u32;
@@ -49,7 +49,7 @@ impl Rule for KeyPlacement {
                 continue;
             }
             let Some(partitioner) = self.partitioners[send.program as usize] else {
-                self.check_unhashed(context, model, located, record.offset, index);
+                self.check_unhashed(ctx, model, located, record.offset, index);
                 continue;
             };
             let key = self.keys.index(&sends.keys.get(index)) as u32;
@@ -61,11 +61,11 @@ impl Rule for KeyPlacement {
             if previous.is_none() && !send.is_probe {
                 get_or_grow(&mut self.writers, send.topic as usize)[partitioner as usize] = Some(node());
             }
-            let report = |context: &mut Context<'_>, kind, why: &dyn Fn() -> String| {
+            let report = |ctx: &mut Context<'_>, kind, why: &dyn Fn() -> String| {
                 let location = RecordLocation::new(model, partition, record.offset, Some(send.uid));
                 let at = partition.committed_log.commits.at(located.batch).at;
                 let count = Count::id(u64::from(send.topic) << 32 | u64::from(key));
-                location.report_counting(context, at, kind, count, || {
+                location.report_counting(ctx, at, kind, count, || {
                     format!("the key of {} {}", sends.record(send), why())
                 });
             };
@@ -89,7 +89,7 @@ impl Rule for KeyPlacement {
                     Classification::Violation,
                     "a key is not in the partition of its hash",
                 );
-                report(context, kind, &|| format!("belongs to partition {right} of {count}"));
+                report(ctx, kind, &|| format!("belongs to partition {right} of {count}"));
             }
             let is_elsewhere = |key_partition: &u32| {
                 *key_partition != here && model.partitions[*key_partition as usize].deleted.is_none()
@@ -98,7 +98,7 @@ impl Rule for KeyPlacement {
             if let Some(key_partition) =
                 same_partitioner.or_else(|| key_partitions.iter().flatten().copied().find(is_elsewhere))
             {
-                let classification = match same_partitioner {
+                let class = match same_partitioner {
                     None => Clause::DifferentPartitioners.into(),
                     Some(_) if !fits(partition) || !fits(&model.partitions[key_partition as usize]) => {
                         Classification::Violation
@@ -106,11 +106,7 @@ impl Rule for KeyPlacement {
                     Some(_) if model.predecessors(partition).next().is_some() => Clause::RecreatedTopic.into(),
                     Some(_) => Clause::PartitionsAdded.into(),
                 };
-                let kind = (
-                    Check::KeyMoved,
-                    classification,
-                    "records of one key are in two partitions",
-                );
+                let kind = (Check::KeyMoved, class, "records of one key are in two partitions");
                 let advice = || {
                     let slot = key_partitions
                         .iter()
@@ -121,7 +117,7 @@ impl Rule for KeyPlacement {
                     let (difference, hint) = different_hashes(workers.producer(other)?, workers.producer(node())?);
                     Some(format!(", because {difference}; {hint}"))
                 };
-                report(context, kind, &|| {
+                report(ctx, kind, &|| {
                     let label = &model.partitions[key_partition as usize].label;
                     format!("also has records in {label}{}", advice().unwrap_or_default())
                 });
@@ -136,7 +132,7 @@ impl KeyPlacement {
     #[cold]
     fn check_unhashed(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         located: &LocatedBatch,
         offset: Offset,
@@ -170,7 +166,7 @@ impl KeyPlacement {
         );
         let count = Count::id(u64::from(send.topic) << 32 | u64::from(key));
         location.report_counting(
-            context,
+            ctx,
             partition.committed_log.commits.at(located.batch).at,
             kind,
             count,

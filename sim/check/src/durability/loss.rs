@@ -23,21 +23,19 @@ pub(crate) fn classify_lost(model: &Model, send: Send, ack: Ack) -> Classificati
     match model.sends.lost.get(&send.uid) {
         Some(_) if ack.acks == Acks::None => Clause::AcksZero.into(),
         Some(&(log, version, offset)) => model.partitions[log].committed_log.lost_versions[version]
-            .classification(offset)
+            .class(offset)
             .clone(),
         None => classify_uncommitted(model, send, ack),
     }
 }
 
 /// Reports an acknowledged send that is not in the committed log.
-pub(super) fn report(context: &mut Context<'_>, model: &Model, send: Send, ack: Ack, is_drained: bool) {
+pub(super) fn report(ctx: &mut Context<'_>, model: &Model, send: Send, ack: Ack, is_drained: bool) {
     let lost = model.sends.lost.get(&send.uid);
     let partition = &model.partitions[lost.map_or(ack.partition, |lost| lost.0)];
     let lost = lost.map(|&(_, version, offset)| (&partition.committed_log.lost_versions[version], offset));
-    let reuse = model
-        .reused_sequence(context.nodes, send, ack)
-        .filter(|_| lost.is_none());
-    let (classification, category) = match lost {
+    let reuse = model.reused_sequence(ctx.nodes, send, ack).filter(|_| lost.is_none());
+    let (class, category) = match lost {
         Some(_) => (
             classify_lost(model, send, ack),
             "an acked write was committed and is gone after a leader change",
@@ -56,51 +54,44 @@ pub(super) fn report(context: &mut Context<'_>, model: &Model, send: Send, ack: 
         ),
     };
     // A probe is not one of the user's records, so its loss matters only if Kafka does not allow it.
-    if send.is_probe && matches!(classification, Classification::Allowed(..)) {
+    if send.is_probe && matches!(class, Classification::Allowed(..)) {
         return;
     }
-    let (nodes, version) = (context.nodes, lost.map(|(version, _)| version));
+    let (nodes, version) = (ctx.nodes, lost.map(|(version, _)| version));
     let offset = lost.map(|(_, offset)| offset).or(ack.offset);
     let location = offset.map(|offset| RecordLocation::new(model, partition, offset, Some(send.uid)));
     let loss = || location.map(|location| Loss::of(location, send, ack, version));
     let lost_at = version.map(|version| version.at).or_else(|| loss()?.at());
     // The guarantee is broken when both the loss and the ack have happened.
     let at = lost_at.unwrap_or_default().max(ack.at);
-    let mut context = context.earlier(at);
-    context.node = model.sends.nodes[send.program as usize];
-    context.report_described(
-        Check::LostWrite,
-        &classification,
-        category,
-        Count::ONE,
-        |classification, _| {
-            let causes = loss().map(|loss| loss.causes(send, nodes)).unwrap_or_default();
-            let (sender, acks) = (model.sends.sender(send, nodes), describe::acks(ack.acks));
-            let acked = format!("{sender} received the ack for uid {} (acks={acks})", send.uid.0);
-            let mut lines = vec![model.sends.line(send, nodes), Line::new(ack.at, acked)];
-            lines.extend(reuse.clone());
-            lines.extend(causes.into_iter().filter(|line| line.at <= at));
-            let faults = nodes.disturbances.faults(send.invoked.time, at.time);
-            let fault = faults
-                .filter(|(began, ..)| *began <= at)
-                .max_by_key(|(began, ..)| *began);
-            lines.extend(fault.map(|(at, name, _)| Line::new(at, format!("a fault began: {name}"))));
-            let position = ack
-                .offset
-                .map_or_else(|| "for".to_owned(), |offset| format!("at offset {offset} of"));
-            let (record, label) = (model.sends.record(send), &partition.label);
-            let mut text = format!(
-                "{record} was acknowledged with acks={acks} {position} {label} and is not in the committed log"
-            );
-            text.extend(reuse.map(|reuse| format!(": {}", reuse.text)));
-            Description {
-                category,
-                evidence: with_reason(text, classification),
-                at,
-                witness: format_witness(lines),
-            }
-        },
-    );
+    let mut ctx = ctx.earlier(at);
+    ctx.node = model.sends.nodes[send.program as usize];
+    ctx.report_described(Check::LostWrite, &class, category, Count::ONE, |class, _| {
+        let causes = loss().map(|loss| loss.causes(send, nodes)).unwrap_or_default();
+        let (sender, acks) = (model.sends.sender(send, nodes), describe::acks(ack.acks));
+        let acked = format!("{sender} received the ack for uid {} (acks={acks})", send.uid.0);
+        let mut lines = vec![model.sends.line(send, nodes), Line::new(ack.at, acked)];
+        lines.extend(reuse.clone());
+        lines.extend(causes.into_iter().filter(|line| line.at <= at));
+        let faults = nodes.disturbances.faults(send.invoked.time, at.time);
+        let fault = faults
+            .filter(|(began, ..)| *began <= at)
+            .max_by_key(|(began, ..)| *began);
+        lines.extend(fault.map(|(at, name, _)| Line::new(at, format!("a fault began: {name}"))));
+        let position = ack
+            .offset
+            .map_or_else(|| "for".to_owned(), |offset| format!("at offset {offset} of"));
+        let (record, label) = (model.sends.record(send), &partition.label);
+        let mut text =
+            format!("{record} was acknowledged with acks={acks} {position} {label} and is not in the committed log");
+        text.extend(reuse.map(|reuse| format!(": {}", reuse.text)));
+        Description {
+            category,
+            evidence: with_reason(text, class),
+            at,
+            witness: format_witness(lines),
+        }
+    });
 }
 
 /// What happened to the logs that had a lost record.

@@ -102,63 +102,49 @@ impl<'a> RecordLocation<'a> {
     /// Reports a finding about this record, dated at `at` or at the last event of its witness, whichever is later.
     fn report<E: Into<Evidence>>(
         &self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         at: At,
         kind: (Check, Classification, &str),
         evidence: impl FnOnce() -> E,
     ) {
-        self.report_counting(context, at, kind, Count::record(self.uid), evidence);
+        self.report_counting(ctx, at, kind, Count::record(self.uid), evidence);
     }
 
     /// Reports a violation about this record that nothing excuses.
-    fn violation(
-        &self,
-        context: &mut Context<'_>,
-        at: At,
-        check: Check,
-        category: &str,
-        text: impl FnOnce() -> String,
-    ) {
-        self.report(context, at, (check, Classification::Violation, category), text);
+    fn violation(&self, ctx: &mut Context<'_>, at: At, check: Check, category: &str, text: impl FnOnce() -> String) {
+        self.report(ctx, at, (check, Classification::Violation, category), text);
     }
 
     #[cold]
     #[inline(never)]
     fn report_counting<E: Into<Evidence>>(
         &self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         at: At,
-        (check, classification, category): (Check, Classification, &str),
+        (check, class, category): (Check, Classification, &str),
         count: Count,
         evidence: impl FnOnce() -> E,
     ) {
-        let nodes = context.nodes;
-        classification.report(
-            context.findings,
-            context.policy,
-            (context.reporter, check),
-            at,
-            count,
-            |classification| {
-                let mut evidence = evidence().into().and(self.history(nodes));
-                let at = evidence.latest().map_or(at, |latest| latest.max(at));
-                Description {
-                    witness: self.partition.notes.witness(check, at, &mut evidence, nodes),
-                    evidence: with_reason(
-                        format!("{} offset {}: {}", self.partition.label, self.offset, evidence.text),
-                        classification,
-                    ),
-                    category,
-                    at,
-                }
-            },
-        );
+        let nodes = ctx.nodes;
+        class.report(ctx.findings, ctx.policy, (ctx.reporter, check), at, count, |class| {
+            let mut evidence = evidence().into().and(self.history(nodes));
+            let at = evidence.latest().map_or(at, |latest| latest.max(at));
+            Description {
+                witness: self.partition.notes.witness(check, at, &mut evidence, nodes),
+                evidence: with_reason(
+                    format!("{} offset {}: {}", self.partition.label, self.offset, evidence.text),
+                    class,
+                ),
+                category,
+                at,
+            }
+        });
     }
 }
 
 /// The evidence, followed by why it is allowed or undecided.
-fn with_reason(evidence: String, classification: &Worded) -> String {
-    match classification {
+fn with_reason(evidence: String, class: &Worded) -> String {
+    match class {
         Worded::Violation => evidence,
         Worded::Allowed(reason) | Worded::Unknown(reason) => format!("{evidence}; {reason}"),
     }

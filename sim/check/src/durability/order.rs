@@ -39,12 +39,12 @@ pub(crate) struct SendOrder {
 impl Rule for SendOrder {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn batch_sent(&mut self, context: &mut Context<'_>, model: &Model, event: &BatchSent) {
+    fn batch_sent(&mut self, ctx: &mut Context<'_>, model: &Model, event: &BatchSent) {
         if event.attempt > 1
             && let Some(partition) = model.find(event.partition)
         {
             self.retries_committed
-                .entry((context.node, event.partition))
+                .entry((ctx.node, event.partition))
                 .or_insert_with(|| {
                     let recent = partition.committed_log.batches.iter().rev().take(DEDUPLICATED);
                     let mut numbers = recent.filter_map(|batch| batch.producer_info);
@@ -52,30 +52,30 @@ impl Rule for SendOrder {
                         && numbers.any(|of| (of.first, of.records) == (event.base_sequence, event.records as i32))
                 });
         }
-        let retries = self.retries.entry(context.node).or_default();
-        retries.extend((event.attempt > 1).then_some((context.at, event.partition)));
+        let retries = self.retries.entry(ctx.node).or_default();
+        retries.extend((event.attempt > 1).then_some((ctx.at, event.partition)));
     }
 
-    fn batch_completed(&mut self, context: &mut Context<'_>, _: &Model, event: &BatchCompleted) {
-        self.retries_committed.remove(&(context.node, event.partition));
+    fn batch_completed(&mut self, ctx: &mut Context<'_>, _: &Model, event: &BatchCompleted) {
+        self.retries_committed.remove(&(ctx.node, event.partition));
         if !event.error.is_ok() {
-            self.note_batch_failure(context, event.partition);
+            self.note_batch_failure(ctx, event.partition);
         }
     }
 
     #[inline]
-    fn response_received(&mut self, context: &mut Context<'_>, _: &Model, _: &Exchange, response: &Response) {
+    fn response_received(&mut self, ctx: &mut Context<'_>, _: &Model, _: &Exchange, response: &Response) {
         let Response::Produce(response) = response else { return };
         for of in &response.partitions {
             if of.error == ErrorCode::OutOfOrderSequenceNumber
-                && self.retries_committed.get(&(context.node, of.partition)) != Some(&true)
+                && self.retries_committed.get(&(ctx.node, of.partition)) != Some(&true)
             {
-                self.note_batch_failure(context, of.partition);
+                self.note_batch_failure(ctx, of.partition);
             }
         }
     }
 
-    fn batch_located(&mut self, context: &mut Context<'_>, model: &Model, located: &LocatedBatch) {
+    fn batch_located(&mut self, ctx: &mut Context<'_>, model: &Model, located: &LocatedBatch) {
         let (partition, sends) = (&model.partitions[located.partition], &model.sends);
         let commit = partition.committed_log.commits.at(located.batch);
         get_or_grow(&mut self.latest, located.partition).resize(sends.nodes.len(), 0);
@@ -85,14 +85,10 @@ impl Rule for SendOrder {
             let location = RecordLocation::new(model, partition, record.offset, record.record.uid);
             let latest = &mut self.latest[located.partition][send.program as usize];
             match (record.earlier, *latest) {
-                (Some((of, first)), _) if of == located.partition => {
-                    self.duplicate(context, location, send, first, commit)
-                }
+                (Some((of, first)), _) if of == located.partition => self.duplicate(ctx, location, send, first, commit),
                 // A copy in another partition is reported as corruption instead.
                 (Some(_), _) => {}
-                (None, later) if later > index => {
-                    self.overtaken(context, location, send, sends.sends.at(later), commit)
-                }
+                (None, later) if later > index => self.overtaken(ctx, location, send, sends.sends.at(later), commit),
                 (None, _) => *latest = index,
             }
         }
@@ -100,11 +96,11 @@ impl Rule for SendOrder {
 }
 
 impl SendOrder {
-    fn note_batch_failure(&mut self, context: &Context<'_>, partition: TopicPartition) {
+    fn note_batch_failure(&mut self, ctx: &Context<'_>, partition: TopicPartition) {
         self.batch_failures
-            .entry((context.node, partition))
+            .entry((ctx.node, partition))
             .or_default()
-            .push(context.at);
+            .push(ctx.at);
     }
 
     /// Turns a `RenumberedBatch` excuse into a violation unless the producer had a reason to renumber. Any other
@@ -131,13 +127,7 @@ impl SendOrder {
     }
 
     /// Whether the producer may have retried the send before `until`, and its last retry for that partition.
-    fn retry(
-        &self,
-        context: &Context<'_>,
-        location: RecordLocation<'_>,
-        send: Send,
-        until: At,
-    ) -> (bool, Option<Line>) {
+    fn retry(&self, ctx: &Context<'_>, location: RecordLocation<'_>, send: Send, until: At) -> (bool, Option<Line>) {
         let node = location.model.sends.nodes[send.program as usize];
         let Some(retries) = self.retries.get(&node) else {
             return (true, None);
@@ -149,7 +139,7 @@ impl SendOrder {
         let text = || {
             format!(
                 "{} retried a batch for {}",
-                context.nodes.named(node),
+                ctx.nodes.named(node),
                 location.partition.label
             )
         };
@@ -159,25 +149,25 @@ impl SendOrder {
     #[cold]
     fn duplicate(
         &self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         location: RecordLocation<'_>,
         send: Send,
         first: Offset,
         commit: Commit,
     ) {
-        let (partition, sends, nodes) = (location.partition, &location.model.sends, context.nodes);
-        let (may_be_retry, retry) = self.retry(context, location, send, commit.at);
-        let classification = if may_be_retry {
+        let (partition, sends, nodes) = (location.partition, &location.model.sends, ctx.nodes);
+        let (may_be_retry, retry) = self.retry(ctx, location, send, commit.at);
+        let class = if may_be_retry {
             let cause = cause_of_duplicate(location.model, nodes, partition, send, first, location.offset);
             self.confirm(cause, location, send, commit)
         } else {
             Classification::Violation
         };
-        let classification = classification.or_else(|| partition.excuse_mixed_log(location.offset));
+        let class = class.or_else(|| partition.excuse_mixed_log(location.offset));
         location.report(
-            context,
+            ctx,
             commit.at,
-            (Check::Duplicate, classification, "one record is at two offsets"),
+            (Check::Duplicate, class, "one record is at two offsets"),
             || {
                 let text = format!("{} is already committed at offset {first}", sends.record(send));
                 let first = RecordLocation {
@@ -193,16 +183,9 @@ impl SendOrder {
     }
 
     #[cold]
-    fn overtaken(
-        &self,
-        context: &mut Context<'_>,
-        location: RecordLocation<'_>,
-        send: Send,
-        later: Send,
-        commit: Commit,
-    ) {
-        let (partition, sends, nodes) = (location.partition, &location.model.sends, context.nodes);
-        let (may_be_retry, retry) = self.retry(context, location, send, commit.at);
+    fn overtaken(&self, ctx: &mut Context<'_>, location: RecordLocation<'_>, send: Send, later: Send, commit: Commit) {
+        let (partition, sends, nodes) = (location.partition, &location.model.sends, ctx.nodes);
+        let (may_be_retry, retry) = self.retry(ctx, location, send, commit.at);
         let may_reorder = sends.guarantee(send).is_some_and(|guarantee| {
             guarantee.may_reorder && may_be_retry
                 || guarantee.may_reorder_parts
@@ -212,11 +195,11 @@ impl SendOrder {
             || sends.ack(send).is_some_and(|ack| ack.acks == Acks::None);
         let is_idempotent = partition.committed_log.producer_at(location.offset).is_some();
         let node = sends.nodes[send.program as usize];
-        let classification = match is_idempotent {
+        let class = match is_idempotent {
             // An attempt that found no leader leaves no trace other than the record's delay.
             _ if Behaviour::RetriesIndependently.applies_to(sends.library_of(node))
                 && (may_be_retry
-                    || context.is_excused(
+                    || ctx.is_excused(
                         Scope::ServersAnd(node),
                         Excuses::AnyFault,
                         send.invoked.time,
@@ -243,26 +226,21 @@ impl SendOrder {
             }
         };
         let category = "records are not in the order in which they were sent";
-        location.report(
-            context,
-            commit.at,
-            (Check::NonmonotonicSend, classification, category),
-            || {
-                let text = format!(
-                    "{} was sent before {}, which precedes it in the log",
-                    sends.record(send),
-                    sends.record(later)
-                );
-                let later = later.location().map(|(_, offset)| RecordLocation {
-                    offset,
-                    uid: Some(later.uid),
-                    ..location
-                });
-                Evidence::from(text)
-                    .and(later.into_iter().flat_map(|later| later.history(nodes)))
-                    .and(retry)
-            },
-        );
+        location.report(ctx, commit.at, (Check::NonmonotonicSend, class, category), || {
+            let text = format!(
+                "{} was sent before {}, which precedes it in the log",
+                sends.record(send),
+                sends.record(later)
+            );
+            let later = later.location().map(|(_, offset)| RecordLocation {
+                offset,
+                uid: Some(later.uid),
+                ..location
+            });
+            Evidence::from(text)
+                .and(later.into_iter().flat_map(|later| later.history(nodes)))
+                .and(retry)
+        });
     }
 }
 
@@ -318,7 +296,7 @@ fn lost_or_renumbered(
         Classification::Violation if since.is_some() && !model.sends.transactions.contains_key(&send.uid) => {
             Clause::RenumberedBatch.into()
         }
-        classification => classification,
+        class => class,
     }
 }
 

@@ -21,14 +21,14 @@ pub(super) struct Causes {
 }
 
 impl Causes {
-    pub fn on_response(&mut self, context: &Context<'_>, request: Option<&Request>, response: &Response) {
-        let key = (context.node, response.api_key());
+    pub fn on_response(&mut self, ctx: &Context<'_>, request: Option<&Request>, response: &Response) {
+        let key = (ctx.node, response.api_key());
         let previous = self.errors.remove(&key);
         if let Some(error) = first_error(response) {
             let earlier = previous
                 .filter(|previous| previous.1 == error)
                 .map_or(0, |previous| previous.2);
-            self.errors.insert(key, (context.at, error, earlier + 1));
+            self.errors.insert(key, (ctx.at, error, earlier + 1));
         }
         if let (Some(Request::FindCoordinator(lookup)), Response::FindCoordinator(body)) = (request, response)
             && let Some((broker, _)) = &body.coordinator
@@ -38,22 +38,22 @@ impl Causes {
                 CoordinatorType::Transaction => format!("transactional id {}", lookup.group),
                 CoordinatorType::Share => format!("share partition {}", lookup.group),
             };
-            self.coordinators.insert((context.node, subject), (context.at, *broker));
+            self.coordinators.insert((ctx.node, subject), (ctx.at, *broker));
         }
     }
 
     /// Describes the problem if the last fetch of a client's current process was out of range.
-    pub fn missing_reset(&self, context: &Context<'_>, node: NodeId) -> Option<String> {
+    pub fn missing_reset(&self, ctx: &Context<'_>, node: NodeId) -> Option<String> {
         let &(at, error, _) = self.errors.get(&(node, ApiKey::Fetch))?;
-        let name = context.nodes.named(node);
-        (error == ErrorCode::OffsetOutOfRange && at >= context.nodes.started_at(node))
+        let name = ctx.nodes.named(node);
+        (error == ErrorCode::OffsetOutOfRange && at >= ctx.nodes.started_at(node))
             .then(|| format!("{name} got OFFSET_OUT_OF_RANGE, and did not reset its position to a valid offset"))
     }
 
     /// The unresolved problems of the selected clients, most important first: a coordinator that is down, then errors
     /// after `since` with no later success.
-    pub fn stall_causes(&self, context: &Context<'_>, is_selected: impl Fn(NodeId) -> bool, since: At) -> Vec<Line> {
-        let nodes = context.nodes;
+    pub fn stall_causes(&self, ctx: &Context<'_>, is_selected: impl Fn(NodeId) -> bool, since: At) -> Vec<Line> {
+        let nodes = ctx.nodes;
         let gone = self
             .coordinators
             .iter()
@@ -83,20 +83,20 @@ impl Causes {
 /// Describes the last request that the selected clients' applications made before `until`. Client libraries commit
 /// automatically, so a commit is used only if there is no other request.
 pub(super) fn last_request(
-    context: &Context<'_>,
+    ctx: &Context<'_>,
     model: &Model,
     is_selected: impl Fn(NodeId) -> bool,
     until: At,
 ) -> Option<String> {
     let calls = model.external.handling.calls.all().iter().rev();
     let mut calls = calls
-        .filter(|call| is_selected(call.client) && (context.nodes.started_at(call.client)..until).contains(&call.sent));
+        .filter(|call| is_selected(call.client) && (ctx.nodes.started_at(call.client)..until).contains(&call.sent));
     let is_commit = |call: &&Call| call.operation == Operation::Kafka(ApiKey::OffsetCommit);
     let call = calls
         .clone()
         .find(|call| call.is_producer_call() || call.is_to_dependency());
     let call = call.or_else(|| calls.find(is_commit))?;
-    let name = context.nodes.named(call.client);
+    let name = ctx.nodes.named(call.client);
     let subject = if call.is_producer_call() {
         format!("the last request of {name}'s producer")
     } else if call.is_to_dependency() {
@@ -114,7 +114,7 @@ pub(super) fn last_request(
 }
 
 /// Describes the problem if a member of a classic group lost its partitions, and its process has not tried to rejoin.
-pub(super) fn missing_join(context: &Context<'_>, model: &Model, node: NodeId) -> Option<String> {
+pub(super) fn missing_join(ctx: &Context<'_>, model: &Model, node: NodeId) -> Option<String> {
     let handling = &model.external.handling;
     let change = handling.assignments.iter().rfind(|change| change.node == node)?;
     let mut calls = handling.calls.all().iter();
@@ -126,7 +126,7 @@ pub(super) fn missing_join(context: &Context<'_>, model: &Model, node: NodeId) -
         format!(
             "{} lost its partitions at {} and has sent no JoinGroup since, as when a rebalance callback blocks or \
              polling has ended",
-            context.nodes.named(node),
+            ctx.nodes.named(node),
             change.at.time
         )
     })
@@ -160,9 +160,9 @@ pub(super) fn oldest_uncommitted(
 }
 
 /// The subject of a finding that the context's process failed, possibly at the record `suspect`.
-pub(super) fn subject_of_failure(context: &Context<'_>, model: &Model, suspect: Option<Uid>, failure: &str) -> Subject {
+pub(super) fn subject_of_failure(ctx: &Context<'_>, model: &Model, suspect: Option<Uid>, failure: &str) -> Subject {
     let location = suspect.and_then(|uid| {
-        let claims = model.external.claims.of(context.node);
+        let claims = model.external.claims.of(ctx.node);
         claims
             .filter_map(|claim| Some((model.find(claim.partition)?, claim.committed(model).unwrap_or_default())))
             .find_map(|(partition, committed)| {
@@ -178,14 +178,14 @@ pub(super) fn subject_of_failure(context: &Context<'_>, model: &Model, suspect: 
     });
     let first_delivery = location.and_then(|(partition, offset)| {
         let mut deliveries = model.external.handling.deliveries_of(partition, offset);
-        deliveries.find(|delivery| delivery.node == context.node)
+        deliveries.find(|delivery| delivery.node == ctx.node)
     });
-    let since = first_delivery.map_or(context.nodes.started_at(context.node), |delivery| delivery.at);
+    let since = first_delivery.map_or(ctx.nodes.started_at(ctx.node), |delivery| delivery.at);
     Subject {
-        nodes: vec![context.node],
+        nodes: vec![ctx.node],
         records: location.into_iter().collect(),
         last_lines: failure.lines().skip(1).map(str::to_owned).collect(),
-        ..Subject::during(since..context.at)
+        ..Subject::during(since..ctx.at)
     }
 }
 
@@ -194,19 +194,15 @@ pub(super) fn subject_of_failure(context: &Context<'_>, model: &Model, suspect: 
 ///
 /// Clients fetch ahead, so any uncommitted record could be the culprit. A tombstone or a record that the pipeline
 /// cannot parse is preferred, and otherwise the oldest.
-pub(super) fn last_records(context: &Context<'_>, model: &Model) -> (Option<Uid>, Vec<Line>) {
-    let (external, name) = (&model.external, context.name());
-    let cursors = external
-        .reads
-        .cursors
-        .iter()
-        .filter(|((node, _), _)| *node == context.node);
+pub(super) fn last_records(ctx: &Context<'_>, model: &Model) -> (Option<Uid>, Vec<Line>) {
+    let (external, name) = (&model.external, ctx.name());
+    let cursors = external.reads.cursors.iter().filter(|((node, _), _)| *node == ctx.node);
     let deliveries = cursors.filter_map(|((_, id), cursor)| Some((model.find(*id)?, cursor.delivered?)));
     let send = |partition: &Partition, offset| model.sends.find(partition.committed_log.at(offset)?.uid?);
     let uncommitted = deliveries.clone().flat_map(|(partition, (next, at))| {
         let claim = external
             .claims
-            .of(context.node)
+            .of(ctx.node)
             .find(|claim| claim.partition == partition.id);
         let from = claim.map_or(next, |claim| claim.committed(model).unwrap_or_default());
         (from.0..next.0)

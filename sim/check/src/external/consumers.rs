@@ -19,7 +19,7 @@ impl Rule for Commits {
 
     fn broker_responded(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         sent_request: Option<(At, &Request)>,
         response: &Response,
@@ -37,18 +37,18 @@ impl Rule for Commits {
         let Some(member) = member else { return };
         for (partition, position) in offsets {
             if results.contains(&(*partition, ErrorCode::None)) {
-                check_delivered(context, model, group, *partition, position.offset);
-                check_owner(context, model, (sent, group, member), *partition, position.offset);
+                check_delivered(ctx, model, group, *partition, position.offset);
+                check_owner(ctx, model, (sent, group, member), *partition, position.offset);
             }
         }
     }
 }
 
-fn check_delivered(context: &mut Context<'_>, model: &Model, group: &GroupId, id: TopicPartition, offset: Offset) {
-    let (name, label) = (context.name(), model.label(id));
+fn check_delivered(ctx: &mut Context<'_>, model: &Model, group: &GroupId, id: TopicPartition, offset: Offset) {
+    let (name, label) = (ctx.name(), model.label(id));
     // The producer and the consumer of a simulated program are two nodes.
     let cursors = model.external.reads.cursors(id);
-    let cursors = cursors.filter(|(node, _)| model.groups.workers.is_one_program(*node, context.node));
+    let cursors = cursors.filter(|(node, _)| model.groups.workers.is_one_program(*node, ctx.node));
     let reach = |cursor: &Cursor| cursor.reached.unwrap_or_default().max(cursor.max_requested);
     let cursor = cursors.map(|(_, cursor)| cursor).max_by_key(reach).unwrap_or_default();
     let furthest = reach(&cursor);
@@ -59,14 +59,13 @@ fn check_delivered(context: &mut Context<'_>, model: &Model, group: &GroupId, id
         .flat_map(|other| model.external.reads.cursors(other));
     if offset <= furthest
         || model.find(id).is_none()
-        || earlier
-            .any(|(node, cursor)| model.groups.workers.is_one_program(node, context.node) && offset <= reach(&cursor))
+        || earlier.any(|(node, cursor)| model.groups.workers.is_one_program(node, ctx.node) && offset <= reach(&cursor))
     {
         return;
     }
-    let at = context.at;
+    let at = ctx.at;
     let category = "a member committed beyond what it had received";
-    context.bare_violation(Check::UndeliveredCommit, category, || {
+    ctx.bare_violation(Check::UndeliveredCommit, category, || {
         let text = format!("{name} committed offset {offset} of {label} for group {group}");
         let evidence = Evidence::from(format!("{text}, but had only reached offset {furthest}")).because(at, text);
         match cursor.delivered {
@@ -77,7 +76,7 @@ fn check_delivered(context: &mut Context<'_>, model: &Model, group: &GroupId, id
 }
 
 fn check_owner(
-    context: &mut Context<'_>,
+    ctx: &mut Context<'_>,
     model: &Model,
     (sent, group, sender): (At, &GroupId, &MemberId),
     id: TopicPartition,
@@ -95,9 +94,9 @@ fn check_owner(
     if committed.is_some_and(|(_, changed)| changed < sent) {
         return;
     }
-    let (name, owner, label) = (context.name(), context.nodes.named(owner), model.label(id));
+    let (name, owner, label) = (ctx.name(), ctx.nodes.named(owner), model.label(id));
     let category = "a member committed for a partition of another";
-    context.bare_violation(Check::StaleOwnerCommit, category, || {
+    ctx.bare_violation(Check::StaleOwnerCommit, category, || {
         let text = format!("{name} committed offset {offset} of {label} for group {group}");
         Evidence::from(format!("{text}, which {owner} owned"))
             .because(lost, format!("{name} received an assignment without {label}"))
@@ -113,10 +112,10 @@ pub(crate) struct Skips;
 impl Rule for Skips {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn client_requested(&mut self, context: &mut Context<'_>, model: &Model, request: &Request) {
+    fn client_requested(&mut self, ctx: &mut Context<'_>, model: &Model, request: &Request) {
         let Request::Fetch(fetch) = request else { return };
         for requested in &fetch.partitions {
-            let cursor = model.external.reads.cursor(context.node, requested.partition);
+            let cursor = model.external.reads.cursor(ctx.node, requested.partition);
             let to = requested.fetch_offset;
             let Some((from, partition)) = cursor
                 .reached
@@ -133,17 +132,12 @@ impl Rule for Skips {
                     .filter(|record| record.is_due(fetch.isolation))?
                     .uid
             });
-            let (count, name, label) = (Count::records(skipped), context.name(), &partition.label);
-            let classification = Classification::allowed(Clause::Suspected, "it may be a seek");
+            let (count, name, label) = (Count::records(skipped), ctx.name(), &partition.label);
+            let class = Classification::allowed(Clause::Suspected, "it may be a seek");
             let category = "a consumer's position jumped ahead";
-            context.counted_finding(
-                Check::PollSkip,
-                classification,
-                category,
-                &partition.notes,
-                count,
-                || format!("{name} fetched {label} from offset {to}, but had only reached offset {from}"),
-            );
+            ctx.counted_finding(Check::PollSkip, class, category, &partition.notes, count, || {
+                format!("{name} fetched {label} from offset {to}, but had only reached offset {from}")
+            });
         }
     }
 }
@@ -160,19 +154,13 @@ pub(crate) struct Resets {
 impl Rule for Resets {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Requests;
 
-    fn broker_responded(
-        &mut self,
-        context: &mut Context<'_>,
-        _: &Model,
-        _: Option<(At, &Request)>,
-        response: &Response,
-    ) {
+    fn broker_responded(&mut self, ctx: &mut Context<'_>, _: &Model, _: Option<(At, &Request)>, response: &Response) {
         match response {
             Response::ListOffsets(body) => {
                 let found = body
                     .partitions
                     .iter()
-                    .filter_map(|of| Some(((context.node, of.partition), of.offset?)));
+                    .filter_map(|of| Some(((ctx.node, of.partition), of.offset?)));
                 self.looked_up.extend(found);
             }
             Response::Fetch(body) => {
@@ -180,16 +168,16 @@ impl Rule for Resets {
                     .partitions
                     .iter()
                     .filter(|of| of.error == ErrorCode::OffsetOutOfRange);
-                self.refused.extend(refused.map(|of| (context.node, of.partition)));
+                self.refused.extend(refused.map(|of| (ctx.node, of.partition)));
             }
             _ => {}
         }
     }
 
-    fn client_requested(&mut self, context: &mut Context<'_>, model: &Model, request: &Request) {
+    fn client_requested(&mut self, ctx: &mut Context<'_>, model: &Model, request: &Request) {
         let Request::Fetch(fetch) = request else { return };
         for requested in &fetch.partitions {
-            let (node, id, offset) = (context.node, requested.partition, requested.fetch_offset);
+            let (node, id, offset) = (ctx.node, requested.partition, requested.fetch_offset);
             if self.looked_up.remove(&(node, id)) != Some(offset) || self.refused.remove(&(node, id)) {
                 continue;
             }
@@ -207,11 +195,11 @@ impl Rule for Resets {
             let Some(((group, _), (committed, _))) = undone else {
                 continue;
             };
-            let name = context.name();
+            let name = ctx.name();
             let label = model.label(id);
-            let classification = Classification::allowed(Clause::Suspected, "it may be a seek");
+            let class = Classification::allowed(Clause::Suspected, "it may be a seek");
             let category = "a member started over below its committed offset";
-            context.finding(Check::UnexplainedReset, classification, category, &Notes::default(), || {
+            ctx.finding(Check::UnexplainedReset, class, category, &Notes::default(), || {
                 format!(
                     "{name} reset {label} to offset {offset}, although group {group} had committed offset {committed}"
                 )

@@ -33,22 +33,21 @@ impl CrashLoops {
     /// loop.
     pub fn failed(
         &mut self,
-        context: &Context<'_>,
+        ctx: &Context<'_>,
         model: &Model,
         record: Option<Uid>,
         evidence: Evidence,
     ) -> Option<Evidence> {
-        let started = context.nodes.started_at(context.node);
+        let started = ctx.nodes.started_at(ctx.node);
         let streak = self
             .0
-            .entry(model.contract.program_of(context.node)?.to_owned())
+            .entry(model.contract.program_of(ctx.node)?.to_owned())
             .or_default();
         let is_stuck = || {
-            last_progress(model) < Some(started)
-                && !uncommitted(model, context.nodes, |node| node == context.node).is_empty()
+            last_progress(model) < Some(started) && !uncommitted(model, ctx.nodes, |node| node == ctx.node).is_empty()
         };
-        let counts = !context.is_program_excused(model, context.node, started.time.min(context.ago(slack::BACK_OFF)))
-            && (record.is_some() || context.at.time.since(started.time) < STARTUP || is_stuck());
+        let counts = !context.is_program_excused(model, ctx.node, started.time.min(ctx.ago(slack::BACK_OFF)))
+            && (record.is_some() || ctx.at.time.since(started.time) < STARTUP || is_stuck());
         if !counts || streak.record != record {
             streak.failures = 0;
         }

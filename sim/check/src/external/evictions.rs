@@ -36,8 +36,8 @@ struct Consumer {
 
 impl Evictions {
     /// Returns the evidence if the context's client is rejoining after its [`EVICTIONS`]th eviction.
-    pub fn on_request(&mut self, context: &Context<'_>, model: &Model, request: &Request) -> Option<Evidence> {
-        model.contract.program_of(context.node)?;
+    pub fn on_request(&mut self, ctx: &Context<'_>, model: &Model, request: &Request) -> Option<Evidence> {
+        model.contract.program_of(ctx.node)?;
         let (group, session_timeout, rebalance_timeout) = match request {
             Request::JoinGroup(join) => (&join.group, join.session_timeout, join.rebalance_timeout),
             Request::ConsumerGroupHeartbeat(join) if join.member_epoch == GroupEpoch::ZERO => (
@@ -46,32 +46,32 @@ impl Evictions {
                 join.rebalance_timeout?,
             ),
             Request::ConsumerGroupHeartbeat(leave) if leave.member_epoch < GroupEpoch::ZERO => {
-                self.leaves(context, model, &leave.group, &leave.member);
+                self.leaves(ctx, model, &leave.group, &leave.member);
                 return None;
             }
             Request::LeaveGroup(leave) => {
-                self.leaves(context, model, &leave.group, leave.member.as_ref()?);
+                self.leaves(ctx, model, &leave.group, leave.member.as_ref()?);
                 return None;
             }
             _ => return None,
         };
-        let consumer = self.0.entry((context.node, group.clone())).or_default();
+        let consumer = self.0.entry((ctx.node, group.clone())).or_default();
         consumer.session_timeout = session_timeout;
         consumer.rebalance_timeout = rebalance_timeout;
         consumer.evictions.push(consumer.pending.take()?);
-        (consumer.evictions.len() == EVICTIONS).then(|| evidence(context.node, &consumer.evictions, ""))
+        (consumer.evictions.len() == EVICTIONS).then(|| evidence(ctx.node, &consumer.evictions, ""))
     }
 
-    fn leaves(&mut self, context: &Context<'_>, model: &Model, group: &GroupId, id: &MemberId) {
+    fn leaves(&mut self, ctx: &Context<'_>, model: &Model, group: &GroupId, id: &MemberId) {
         let member = model.external.members.of(group).find(|(other, _)| *other == id);
-        let (Some(consumer), Some((_, member))) = (self.0.get_mut(&(context.node, group.clone())), member) else {
+        let (Some(consumer), Some((_, member))) = (self.0.get_mut(&(ctx.node, group.clone())), member) else {
             return;
         };
         let interval = consumer.rebalance_timeout;
-        let last_poll = context.ago(interval * 9 / 10);
+        let last_poll = ctx.ago(interval * 9 / 10);
         let reads = &model.external.reads;
         let was_working = member.assigned.iter().any(|(partition, assigned)| {
-            let cursor = reads.cursor(context.node, *partition);
+            let cursor = reads.cursor(ctx.node, *partition);
             let committed = reads.last_commit(group, *partition).map(|(offset, _)| offset);
             assigned.time <= last_poll
                 && cursor
@@ -89,11 +89,11 @@ impl Evictions {
                 "left group {group} when its max.poll.interval.ms of {} had passed",
                 show_duration(interval)
             );
-            consumer.evict(context, model, context.node, interval, &how);
+            consumer.evict(ctx, model, ctx.node, interval, &how);
         }
     }
 
-    pub fn removed(&mut self, context: &Context<'_>, model: &Model, removal: &MemberRemoved) {
+    pub fn removed(&mut self, ctx: &Context<'_>, model: &Model, removal: &MemberRemoved) {
         let group = &removal.group;
         let Some(node) = model.external.members.expelled(group, &removal.member) else {
             return;
@@ -110,7 +110,7 @@ impl Evictions {
             "was removed from group {group} because it {omission} for {}",
             show_duration(timeout)
         );
-        consumer.evict(context, model, node, timeout, &how);
+        consumer.evict(ctx, model, node, timeout, &how);
     }
 
     /// A process that is stopped before the end of the trial may have left its groups on purpose.
@@ -147,16 +147,16 @@ impl Evictions {
 }
 
 impl Consumer {
-    fn evict(&mut self, context: &Context<'_>, model: &Model, node: NodeId, timeout: Duration, how: &str) {
+    fn evict(&mut self, ctx: &Context<'_>, model: &Model, node: NodeId, timeout: Duration, how: &str) {
         // A fault that had ended when the process started cannot have blocked it.
-        let started = context.nodes.started_at(node).time + slack::TIMER;
-        let since = context.ago(timeout + slack::RECOVERY).max(started);
+        let started = ctx.nodes.started_at(node).time + slack::TIMER;
+        let since = ctx.ago(timeout + slack::RECOVERY).max(started);
         if !model.are_programs_stopping()
             && !context.is_program_excused(model, node, since)
-            && !context.nodes.was_throttled(node, since, context.at.time)
+            && !context.nodes.was_throttled(node, since, ctx.at.time)
         {
-            let text = format!("{} {how}", context.nodes.named(node));
-            self.pending = Some(Line { at: context.at, text });
+            let text = format!("{} {how}", ctx.nodes.named(node));
+            self.pending = Some(Line { at: ctx.at, text });
         }
     }
 }

@@ -23,7 +23,7 @@ pub(crate) struct Invariants {
 impl Rule for Invariants {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn entry(&mut self, context: &mut Context<'_>, model: &Model, entry: &Entry) {
+    fn entry(&mut self, ctx: &mut Context<'_>, model: &Model, entry: &Entry) {
         let What::Environment(Environment::InvariantChecked { invariant, violation }) = &entry.what else {
             return;
         };
@@ -32,9 +32,9 @@ impl Rule for Invariants {
         let name = &model.contract.invariants[*invariant].name;
         let why = match violation {
             Ok(None) => return,
-            Ok(Some(message)) => match unfinished_work(context, model) {
+            Ok(Some(message)) => match unfinished_work(ctx, model) {
                 Some(work) => format!("it failed with `{}`, but {work}; raise `settle`", headline(message)),
-                None => return report(context, name, message),
+                None => return report(ctx, name, message),
             },
             Err(failure) => {
                 let mut lines = failure.lines();
@@ -66,7 +66,7 @@ impl Invariants {
 }
 
 /// Describes work that was left undone because `settle` ran out. An invariant may depend on that work.
-fn unfinished_work(context: &Context<'_>, model: &Model) -> Option<String> {
+fn unfinished_work(ctx: &Context<'_>, model: &Model) -> Option<String> {
     let mut partitions = model.partitions.iter();
     if let Some(partition) =
         partitions.find(|partition| !partition.committed_log.batches.is_empty() && model.is_undiscovered(partition))
@@ -76,11 +76,11 @@ fn unfinished_work(context: &Context<'_>, model: &Model) -> Option<String> {
             partition.label
         ));
     }
-    let uncommitted = backlog::uncommitted(model, context.nodes, |node| context.nodes.is_up(node));
+    let uncommitted = backlog::uncommitted(model, ctx.nodes, |node| ctx.nodes.is_up(node));
     let is_late = model
         .external
         .healed
-        .is_some_and(|healed| context.at.time >= healed.time + model.contract.settle);
+        .is_some_and(|healed| ctx.at.time >= healed.time + model.contract.settle);
     uncommitted.into_iter().next().filter(|_| is_late).map(|task| task.text)
 }
 
@@ -88,12 +88,12 @@ fn headline(message: &str) -> &str {
     error_line(message.lines()).unwrap_or_default()
 }
 
-fn report(context: &mut Context<'_>, name: &str, message: &str) {
-    let at = context.at;
+fn report(ctx: &mut Context<'_>, name: &str, message: &str) {
+    let at = ctx.at;
     let printed = message
         .lines()
         .map(|line| Line::new(at, format!("the invariant printed: {line}")));
-    context.bare_violation(Check::Own, name, || {
+    ctx.bare_violation(Check::Own, name, || {
         Evidence::from(format!("the invariant `{name}` is violated: {}", headline(message)))
             .and(printed)
             .about(Subject::during(At::default()..at))

@@ -35,57 +35,57 @@ pub(super) struct LateFailures {
 
 impl LateFailures {
     /// Records that the context's process failed and will be restarted.
-    pub fn crashed(&mut self, context: &Context<'_>, model: &Model, quiet: &Quiet, mut evidence: Evidence) {
-        let node = context.node;
-        let length = quiet.length(context, model, node);
-        if model.are_programs_stopping() || length < slack::BACK_OFF || quiet.has_open_error(context, model, node) {
+    pub fn crashed(&mut self, ctx: &Context<'_>, model: &Model, quiet: &Quiet, mut evidence: Evidence) {
+        let node = ctx.node;
+        let length = quiet.length(ctx, model, node);
+        if model.are_programs_stopping() || length < slack::BACK_OFF || quiet.has_open_error(ctx, model, node) {
             return;
         }
         evidence.text += &format!(". It had met no fault, error or rebalance for {}", show_seconds(length));
         self.crashes.entry(node).or_insert(evidence);
     }
 
-    pub fn tick(&mut self, context: &Context<'_>, model: &Model, quiet: &Quiet, stalls: &Stalls) {
-        let tasks = backlog::unfetched(model, context.nodes, &model.active_and_paused_claims().0);
+    pub fn tick(&mut self, ctx: &Context<'_>, model: &Model, quiet: &Quiet, stalls: &Stalls) {
+        let tasks = backlog::unfetched(model, ctx.nodes, &model.active_and_paused_claims().0);
         self.behind
             .retain(|node, _| tasks.iter().any(|task| task.node == Some(*node)));
         for Task { node, text } in tasks {
             let Some(node) = node.filter(|node| !self.standstills.contains_key(node)) else {
                 continue;
             };
-            let behind = *self.behind.entry(node).or_insert(context.at);
+            let behind = *self.behind.entry(node).or_insert(ctx.at);
             let Some((began, ended)) = quiet.last_fault(node) else {
                 continue;
             };
             // An exponential backoff can last as long as the fault did.
             let budget = MIN_STALL + ended.since(began).min(LONGEST_TIMEOUT);
-            if context.at.time.since(behind.time.max(ended)) < budget {
+            if ctx.at.time.since(behind.time.max(ended)) < budget {
                 continue;
             }
             let since = last_activity(model, node).max(behind);
-            let length = context.at.time.since(since.time);
+            let length = ctx.at.time.since(since.time);
             // A pause that does not follow a fault may be intentional.
             if since.time > ended + slack::BACK_OFF
                 || length < budget.max(stalls.budget(model, node))
-                || quiet.length(context, model, node) < budget
-                || quiet.has_open_error(context, model, node)
+                || quiet.length(ctx, model, node) < budget
+                || quiet.has_open_error(ctx, model, node)
             {
                 continue;
             }
             let summary = format!(
                 "{} did nothing for over {}, although records were waiting",
-                context.nodes.named(node),
+                ctx.nodes.named(node),
                 show_seconds(length)
             );
             let subject = Subject {
                 nodes: vec![node],
                 is_stall: true,
                 summary: Some(summary),
-                ..Subject::during(since..context.at)
+                ..Subject::during(since..ctx.at)
             };
             let text = format!(
                 "{text}. It stood still from {} until after {}, and the last fault was over by {ended}",
-                since.time, context.at.time
+                since.time, ctx.at.time
             );
             self.standstills
                 .insert(node, (length, Evidence::from(text).about(subject)));
@@ -94,7 +94,7 @@ impl LateFailures {
 
     /// Reports the findings. They are dated at the end of the trial, so that any loss that they caused comes first and
     /// determines the signature.
-    pub fn report(self, context: &mut Context<'_>, stalls: &Stalls, skipped: &SortedSet<NodeId>) {
+    pub fn report(self, ctx: &mut Context<'_>, stalls: &Stalls, skipped: &SortedSet<NodeId>) {
         let mut findings = SortedMap::new();
         for (node, (length, evidence)) in self.standstills {
             // By now the program may have shown that such pauses are normal for it.
@@ -109,7 +109,7 @@ impl LateFailures {
         );
         findings.retain(|node, _| !skipped.contains(node));
         for (category, evidence) in findings.into_values() {
-            context.finding(
+            ctx.finding(
                 Check::LateFailure,
                 Clause::Suspected.into(),
                 category,

@@ -99,7 +99,7 @@ impl Rule for Owners {
 
     fn broker_responded(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         sent_request: Option<(At, &Request)>,
         response: &Response,
@@ -111,12 +111,12 @@ impl Rule for Owners {
                     && !model.external.members.non_consumer_groups.contains(&sync.group) =>
             {
                 self.group(&sync.group).migration.rebalanced();
-                check_assignments(context, sync);
+                check_assignments(ctx, sync);
             }
             (Some(Request::ConsumerGroupHeartbeat(heartbeat)), Response::ConsumerGroupHeartbeat(body)) => {
                 self.group(&heartbeat.group)
                     .migration
-                    .on_heartbeat_response(context.at, heartbeat, body);
+                    .on_heartbeat_response(ctx.at, heartbeat, body);
             }
             _ => {}
         }
@@ -124,7 +124,7 @@ impl Rule for Owners {
 
     fn client_received(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         server: NodeId,
         sent: At,
@@ -134,7 +134,7 @@ impl Rule for Owners {
         match (request, response) {
             (Request::JoinGroup(join), Response::JoinGroup(body)) if body.error.is_ok() => {
                 if let Some(id) = &body.member {
-                    let member = self.group(&join.group).accepted(context, id, server, sent);
+                    let member = self.group(&join.group).accepted(ctx, id, server, sent);
                     member.classic_session = Some(join.session_timeout);
                 }
             }
@@ -146,17 +146,17 @@ impl Rule for Owners {
                     Assignment::decode(&body.assignment).unwrap_or_default().partitions,
                 );
                 let group = self.group(&sync.group);
-                let member = group.accepted(context, &sync.member, server, sent);
+                let member = group.accepted(ctx, &sync.member, server, sent);
                 member.held.retain(|partition, _| partitions.contains(partition));
-                member.hold(context.at, &partitions);
-                group.assign(context, model, &sync.group, &sync.member, &partitions);
+                member.hold(ctx.at, &partitions);
+                group.assign(ctx, model, &sync.group, &sync.member, &partitions);
             }
             (Request::Heartbeat(heartbeat), Response::Heartbeat(body)) => {
                 let group = self.group(&heartbeat.group);
                 match body.error {
                     ErrorCode::None | ErrorCode::RebalanceInProgress => {
-                        let member = group.accepted(context, &heartbeat.member, server, sent);
-                        member.confirm_overlaps(context, model, &heartbeat.group, sent);
+                        let member = group.accepted(ctx, &heartbeat.member, server, sent);
+                        member.confirm_overlaps(ctx, model, &heartbeat.group, sent);
                     }
                     ErrorCode::UnknownMemberId | ErrorCode::FencedInstanceId => {
                         _ = group.members.remove(&heartbeat.member)
@@ -168,16 +168,16 @@ impl Rule for Owners {
                 if body.error.is_ok() && body.member_epoch > GroupEpoch::ZERO =>
             {
                 let group = self.group(&heartbeat.group);
-                let member = group.accepted(context, &heartbeat.member, server, sent);
-                member.confirm_overlaps(context, model, &heartbeat.group, sent);
+                let member = group.accepted(ctx, &heartbeat.member, server, sent);
+                member.confirm_overlaps(ctx, model, &heartbeat.group, sent);
                 // The coordinator treats a partition that the member does not report as revoked, so only reported ones
                 // are held.
                 let assigned = body.assignment.as_ref().unwrap_or(&member.assigned);
                 let mut owned = heartbeat.owned.clone().unwrap_or_default();
                 owned.retain(|partition| assigned.contains(partition));
-                member.hold(context.at, &owned);
+                member.hold(ctx.at, &owned);
                 if let Some(partitions) = &body.assignment {
-                    group.assign(context, model, &heartbeat.group, &heartbeat.member, partitions);
+                    group.assign(ctx, model, &heartbeat.group, &heartbeat.member, partitions);
                 }
             }
             _ => {}
@@ -193,13 +193,13 @@ impl Owners {
 
 impl Group {
     /// Records that `server` accepted a request that the context's node `sent` as this member.
-    fn accepted(&mut self, context: &Context<'_>, id: &MemberId, server: NodeId, sent: At) -> &mut Member {
+    fn accepted(&mut self, ctx: &Context<'_>, id: &MemberId, server: NodeId, sent: At) -> &mut Member {
         let member = self.members.entry(id.clone()).or_default();
         if member.coordinator != server {
             member.suspected.clear();
         }
-        member.node = context.node;
-        member.incarnation = context.nodes.incarnation(context.node);
+        member.node = ctx.node;
+        member.incarnation = ctx.nodes.incarnation(ctx.node);
         member.coordinator = server;
         member.accepted = sent.time;
         member
@@ -208,19 +208,19 @@ impl Group {
     /// Records that a member received an assignment in response to its last accepted request.
     fn assign(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         group: &GroupId,
         id: &MemberId,
         partitions: &[TopicPartition],
     ) {
         self.members
-            .retain(|_, member| context.nodes.is_incarnation_up(member.node, member.incarnation));
+            .retain(|_, member| ctx.nodes.is_incarnation_up(member.node, member.incarnation));
         let Some(receiver) = self.members.get_mut(id) else {
             return;
         };
         receiver.assigned = partitions.to_vec();
-        receiver.assigned_at = context.at;
+        receiver.assigned_at = ctx.at;
         let coordinator = receiver.coordinator;
         let requested = receiver.accepted;
         for (_, holder) in self.members.iter_mut().filter(|(other, _)| *other != id) {
@@ -236,15 +236,15 @@ impl Group {
                     partition,
                     holder: holder.node,
                     held_since,
-                    receiver: context.node,
-                    at: context.at,
+                    receiver: ctx.node,
+                    at: ctx.at,
                 };
                 let is_in_session = holder
                     .classic_session
-                    .is_some_and(|session| context.at.time < holder.accepted + session);
+                    .is_some_and(|session| ctx.at.time < holder.accepted + session);
                 if is_in_session && self.migration.upgraded_early_at > Some(holder.assigned_at) {
                     for check in [Check::G4, Check::OverlappingOwners] {
-                        overlap.report(context, model, group, check, Weakness::UpgradeAfterDowngrade.into());
+                        overlap.report(ctx, model, group, check, Weakness::UpgradeAfterDowngrade.into());
                     }
                 } else if holder.coordinator == coordinator {
                     holder.suspected.push(overlap);
@@ -262,27 +262,20 @@ impl Member {
     }
 
     /// Reports the suspected overlaps from before `sent`, the send time of a heartbeat that was accepted.
-    fn confirm_overlaps(&mut self, context: &mut Context<'_>, model: &Model, id: &GroupId, sent: At) {
+    fn confirm_overlaps(&mut self, ctx: &mut Context<'_>, model: &Model, id: &GroupId, sent: At) {
         for overlap in self.suspected.extract_if(.., |overlap| overlap.at < sent) {
             let group = model.groups.named(&id.0);
-            let classification =
-                Classification::any(group.map(|group| after_state_loss(model, group, overlap.held_since, context.at)));
-            overlap.report(context, model, id, Check::OverlappingOwners, classification);
+            let class =
+                Classification::any(group.map(|group| after_state_loss(model, group, overlap.held_since, ctx.at)));
+            overlap.report(ctx, model, id, Check::OverlappingOwners, class);
         }
     }
 }
 
 impl Overlap {
-    fn report(
-        &self,
-        context: &mut Context<'_>,
-        model: &Model,
-        group: &GroupId,
-        check: Check,
-        classification: Classification,
-    ) {
-        let holder = context.nodes.named(self.holder);
-        let receiver = context.nodes.named(self.receiver);
+    fn report(&self, ctx: &mut Context<'_>, model: &Model, group: &GroupId, check: Check, class: Classification) {
+        let holder = ctx.nodes.named(self.holder);
+        let receiver = ctx.nodes.named(self.receiver);
         let other = if self.holder == self.receiver {
             "another member in "
         } else {
@@ -291,9 +284,8 @@ impl Overlap {
         let label = model.label(self.partition);
         let category = "a partition was assigned before its owner had released it";
         let count = Count::id(digest_of(&label));
-        context
-            .earlier(self.at)
-            .counted_finding(check, classification, category, &Notes::default(), count, || {
+        ctx.earlier(self.at)
+            .counted_finding(check, class, category, &Notes::default(), count, || {
                 Evidence::from(format!(
                     "group {group} assigned {label} to {receiver} while {other}{holder} owned it"
                 ))
@@ -318,8 +310,8 @@ fn resolve(model: &Model, topics: impl IntoIterator<Item = (TopicName, Vec<Parti
 }
 
 /// Checks that a group's leader assigns each partition to at most one member.
-fn check_assignments(context: &mut Context<'_>, sync: &SyncGroupRequest) {
-    let (mut owners, name) = (SortedMap::new(), context.name());
+fn check_assignments(ctx: &mut Context<'_>, sync: &SyncGroupRequest) {
+    let (mut owners, name) = (SortedMap::new(), ctx.name());
     for (member, bytes) in &sync.assignments {
         for (topic, indexes) in Assignment::decode(bytes).unwrap_or_default().partitions {
             for label in indexes.iter().map(|index| format!("{topic}/{index}")) {
@@ -328,7 +320,7 @@ fn check_assignments(context: &mut Context<'_>, sync: &SyncGroupRequest) {
                 };
                 let category = "the group's leader assigned a partition twice";
                 let count = Count::id(digest_of(&label));
-                context.counted_finding(Check::OverlappingOwners, Classification::Violation, category, &Notes::default(), count, || {
+                ctx.counted_finding(Check::OverlappingOwners, Classification::Violation, category, &Notes::default(), count, || {
                     let (group, generation) = (&sync.group, sync.generation);
                     format!(
                         "{name} assigned {label} to {other} and to {member} in generation {generation} of group {group}"

@@ -29,14 +29,14 @@ pub(crate) struct Retried {
 impl Rule for Retried {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn batch_located(&mut self, context: &mut Context<'_>, model: &Model, located: &LocatedBatch) {
+    fn batch_located(&mut self, ctx: &mut Context<'_>, model: &Model, located: &LocatedBatch) {
         if !model.contract.is_from_wire {
             return;
         }
         let (partition, sends) = (&model.partitions[located.partition], &model.external.sends);
-        let context = &mut context.earlier(partition.committed_log.commits.at(located.batch).at);
+        let ctx = &mut ctx.earlier(partition.committed_log.commits.at(located.batch).at);
         let label = &partition.label;
-        let nodes = context.nodes;
+        let nodes = ctx.nodes;
         let first_attempts = self
             .first_attempts
             .get_or_insert_with(|| sends.repeats.values().copied().collect());
@@ -46,30 +46,23 @@ impl Rule for Retried {
                 continue;
             };
             let (offset, first_attempt) = (record.offset, sends.repeats.get(&send.uid).copied().unwrap_or(send.uid));
-            let mut report = |check, classification, category, how: &dyn Fn() -> String| {
-                let sender = model.sends.sender(send, context.nodes);
-                context.counted_finding(
-                    check,
-                    classification,
-                    category,
-                    &partition.notes,
-                    Count::id(send.uid.0),
-                    || {
-                        let record = model.sends.record(send);
-                        Evidence::from(format!("{label} offset {offset}: {record} of {sender} {}", how()))
-                            .because(send.invoked, format!("{sender} sent {record}"))
-                    },
-                );
+            let mut report = |check, class, category, how: &dyn Fn() -> String| {
+                let sender = model.sends.sender(send, ctx.nodes);
+                ctx.counted_finding(check, class, category, &partition.notes, Count::id(send.uid.0), || {
+                    let record = model.sends.record(send);
+                    Evidence::from(format!("{label} offset {offset}: {record} of {sender} {}", how()))
+                        .because(send.invoked, format!("{sender} sent {record}"))
+                });
             };
             if let Some((_, first)) = record.earlier.filter(|(of, _)| *of == located.partition) {
                 // An idempotent producer's batch was stored twice.
                 let until = partition.committed_log.commits.at(located.batch).at;
                 let lost = Harm::LostBatches.during(send.invoked.time, until.time);
-                let classification = forgotten_producer(nodes, partition, send, first, offset, until)
+                let class = forgotten_producer(nodes, partition, send, first, offset, until)
                     .or_else(|| partition.excuse(lost.producer(partition.committed_log.producer_at(offset))))
                     .or_else(|| partition.excuse_mixed_log(offset));
                 let how = || format!("is already committed at offset {first}");
-                report(Check::Duplicate, classification, "one record is at two offsets", &how);
+                report(Check::Duplicate, class, "one record is at two offsets", &how);
                 continue;
             }
             let batch = sends.batch_of(first_attempt);
@@ -83,7 +76,7 @@ impl Rule for Retried {
                 .entry((located.partition, batch.link.number))
                 .or_insert((first_attempt, offset));
             if first != offset {
-                let classification = Classification::allowed(
+                let class = Classification::allowed(
                     Clause::Suspected,
                     match batch.producer {
                         Some(_) => "a retry under another producer epoch or sequence",
@@ -93,17 +86,16 @@ impl Rule for Retried {
                 let how = || format!("equals the record at offset {first}, whose request had failed");
                 report(
                     Check::Duplicate,
-                    classification,
+                    class,
                     "a record was sent again and stored twice",
                     &how,
                 );
             } else if latest.0 > first_attempt {
-                let classification: Classification =
-                    Classification::allowed(Clause::Suspected, "a retry was overtaken");
+                let class: Classification = Classification::allowed(Clause::Suspected, "a retry was overtaken");
                 let how = || format!("was first sent before the record at offset {}", latest.1);
                 report(
                     Check::NonmonotonicSend,
-                    classification,
+                    class,
                     "records are not in the order in which they were sent",
                     &how,
                 );
@@ -139,7 +131,7 @@ const REFUSALS: u32 = 10;
 impl Rule for SequenceGaps {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Requests;
 
-    fn client_requested(&mut self, context: &mut Context<'_>, _: &Model, request: &Request) {
+    fn client_requested(&mut self, ctx: &mut Context<'_>, _: &Model, request: &Request) {
         let Request::Produce(produce) = request else { return };
         for (partition, batch) in produce
             .partitions
@@ -149,26 +141,26 @@ impl Rule for SequenceGaps {
             let of = (*partition, batch.producer_id(), batch.producer_epoch());
             let first = i64::from(batch.base_sequence().0);
             let (next, end) = (self.next.entry(of).or_default(), first + i64::from(batch.count()));
-            let open = self.gaps.remove(&(context.node, *partition)).filter(|gap| gap.of == of);
+            let open = self.gaps.remove(&(ctx.node, *partition)).filter(|gap| gap.of == of);
             if first <= *next {
                 *next = end.max(*next);
             } else {
                 let refusals = open.map_or(0, |gap| gap.refusals);
-                self.gaps.insert((context.node, *partition), Gap { of, end, refusals });
+                self.gaps.insert((ctx.node, *partition), Gap { of, end, refusals });
             }
         }
     }
 
     fn broker_responded(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         _: Option<(At, &Request)>,
         response: &Response,
     ) {
         let Response::Produce(body) = response else { return };
         for result in &body.partitions {
-            let key = (context.node, result.partition);
+            let key = (ctx.node, result.partition);
             let Some(gap) = self.gaps.get_mut(&key) else { continue };
             if result.error.is_ok() {
                 // A leader accepts any sequence number from a producer that it does not know.
@@ -177,9 +169,9 @@ impl Rule for SequenceGaps {
             } else if result.error == ErrorCode::OutOfOrderSequenceNumber {
                 gap.refusals += 1;
                 if gap.refusals == REFUSALS {
-                    let (name, label, next) = (context.name(), model.label(result.partition), self.next[&gap.of]);
+                    let (name, label, next) = (ctx.name(), model.label(result.partition), self.next[&gap.of]);
                     let category = "a producer is stuck behind a gap in its sequences";
-                    violation!(context, name, Check::L5 => category,
+                    violation!(ctx, name, Check::L5 => category,
                         "never sent sequence {next} to {label}, and {REFUSALS} later batches were refused");
                 }
             }
@@ -197,26 +189,20 @@ const BURST: u32 = 500;
 impl Rule for HastyRetries {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Requests;
 
-    fn broker_responded(
-        &mut self,
-        context: &mut Context<'_>,
-        _: &Model,
-        _: Option<(At, &Request)>,
-        response: &Response,
-    ) {
+    fn broker_responded(&mut self, ctx: &mut Context<'_>, _: &Model, _: Option<(At, &Request)>, response: &Response) {
         if !response.errors().iter().any(|error| is_retriable(*error)) {
             return;
         }
-        let (api, now, name) = (response.api_key(), context.at.time, context.name());
-        let (since, count) = self.0.entry((context.node, api)).or_default();
+        let (api, now, name) = (response.api_key(), ctx.at.time, ctx.name());
+        let (since, count) = self.0.entry((ctx.node, api)).or_default();
         if now.since(*since) > Duration::from_secs(1) {
             (*since, *count) = (now, 0);
         }
         *count += 1;
         if *count == BURST {
-            let classification = Classification::allowed(Clause::Suspected, "or it has many clients");
+            let class = Classification::allowed(Clause::Suspected, "or it has many clients");
             let category = "a client retries without a back-off";
-            context.finding(Check::L11, classification, category, &Notes::default(), || {
+            ctx.finding(Check::L11, class, category, &Notes::default(), || {
                 format!("{BURST} {api:?} requests of {name} failed within a second")
             });
         }

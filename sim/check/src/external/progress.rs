@@ -62,130 +62,130 @@ impl Rule for Programs {
 
     fn broker_responded(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         _: &Model,
         sent_request: Option<(At, &Request)>,
         response: &Response,
     ) {
-        self.stalls.on_response(context.node, response);
-        self.quiet.on_response(context, response);
+        self.stalls.on_response(ctx.node, response);
+        self.quiet.on_response(ctx, response);
         self.causes
-            .on_response(context, sent_request.map(|(_, request)| request), response);
+            .on_response(ctx, sent_request.map(|(_, request)| request), response);
     }
 
     fn client_received(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         _: NodeId,
         _: At,
         _: &Request,
         response: &Response,
     ) {
-        if let Some(evidence) = self.refetches.received(context, model, response)
+        if let Some(evidence) = self.refetches.received(ctx, model, response)
             && !self.has_stalled
         {
             self.has_stalled = true;
-            self.blame(context, Check::StalledConsumer, refetches::CATEGORY, evidence);
+            self.blame(ctx, Check::StalledConsumer, refetches::CATEGORY, evidence);
         }
     }
 
-    fn client_requested(&mut self, context: &mut Context<'_>, model: &Model, request: &Request) {
-        self.refetches.on_request(context.node, request);
-        if let Some(evidence) = self.evictions.on_request(context, model, request) {
-            self.blame(context, Check::SlowPoll, evictions::CATEGORY, evidence);
+    fn client_requested(&mut self, ctx: &mut Context<'_>, model: &Model, request: &Request) {
+        self.refetches.on_request(ctx.node, request);
+        if let Some(evidence) = self.evictions.on_request(ctx, model, request) {
+            self.blame(ctx, Check::SlowPoll, evictions::CATEGORY, evidence);
         }
     }
 
-    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, ctx: &mut Context<'_>, model: &Model, event: &Event) {
         if let Event::MemberRemoved(removal) = event {
-            self.evictions.removed(context, model, removal);
+            self.evictions.removed(ctx, model, removal);
         }
     }
 
-    fn entry(&mut self, context: &mut Context<'_>, model: &Model, entry: &Entry) {
+    fn entry(&mut self, ctx: &mut Context<'_>, model: &Model, entry: &Entry) {
         if !model.contract.is_from_wire {
             return;
         }
         self.stalls.entry(model, entry);
         if let What::Environment(event) = &entry.what {
-            self.availability.apply(context.at, event);
+            self.availability.apply(ctx.at, event);
         }
         match &entry.what {
-            What::Environment(Environment::Failed(failure)) => self.report_failure(context, model, failure),
+            What::Environment(Environment::Failed(failure)) => self.report_failure(ctx, model, failure),
             What::Environment(Environment::HostLagged(lag)) => self.lag = self.lag.max(*lag),
             What::Environment(Environment::Stopping) => {
-                self.stalls.stopping(context, model);
-                self.overdue_commits = Some(stuck_commits::overdue(context, model, &self.quiet, &self.stalls));
+                self.stalls.stopping(ctx, model);
+                self.overdue_commits = Some(stuck_commits::overdue(ctx, model, &self.quiet, &self.stalls));
             }
-            What::Environment(Environment::Ended | Environment::Killed) => self.evictions.stopped(model, context.node),
+            What::Environment(Environment::Ended | Environment::Killed) => self.evictions.stopped(model, ctx.node),
             _ => {}
         }
     }
 
-    fn tick(&mut self, context: &mut Context<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
+    fn tick(&mut self, ctx: &mut Context<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
         if !model.contract.is_from_wire {
             return;
         }
-        self.quiet.tick(context, model);
-        self.late_failures.tick(context, model, &self.quiet, &self.stalls);
-        if let Some((category, task)) = self.stalls.tick(context, model)
+        self.quiet.tick(ctx, model);
+        self.late_failures.tick(ctx, model, &self.quiet, &self.stalls);
+        if let Some((category, task)) = self.stalls.tick(ctx, model)
             && !self.has_stalled
         {
-            self.report_stall(context, model, category, &task);
+            self.report_stall(ctx, model, category, &task);
         }
     }
 
-    fn finish(&mut self, context: &mut Context<'_>, model: &Model, end: &Finish<'_>) {
+    fn finish(&mut self, ctx: &mut Context<'_>, model: &Model, end: &Finish<'_>) {
         if !model.contract.is_from_wire {
             return;
         }
         self.note_unchecked(model);
         for race in &self.races {
-            races::judge(race, context, model);
+            races::judge(race, ctx, model);
         }
         if let Some(healed) = model.external.healed
             && end.cut_off.is_none()
         {
-            self.judge_remaining_work(context, model, healed);
-            self.report_suspicions(context, model);
+            self.judge_remaining_work(ctx, model, healed);
+            self.report_suspicions(ctx, model);
         }
     }
 }
 
 impl Programs {
-    fn judge_remaining_work(&mut self, context: &mut Context<'_>, model: &Model, healed: At) {
-        let nodes = context.nodes;
+    fn judge_remaining_work(&mut self, ctx: &mut Context<'_>, model: &Model, healed: At) {
+        let nodes = ctx.nodes;
         let contract = &model.contract;
         let is_service = |node| nodes.is_up(node) || contract.real_clients.contains(&node) && contract.is_service(node);
         if let Some(mut evidence) = self.crash_loops.unresolved(model) {
             evidence.text += "; that happened twice, and the record was never committed";
-            return self.blame(context, Check::CrashLoop, CATEGORY, evidence);
+            return self.blame(ctx, Check::CrashLoop, CATEGORY, evidence);
         }
         if let Some(evidence) = self.evictions.unresolved(model) {
-            return self.blame(context, Check::SlowPoll, evictions::CATEGORY, evidence);
+            return self.blame(ctx, Check::SlowPoll, evictions::CATEGORY, evidence);
         }
         for judgement in self.availability.judge(healed) {
             match judgement {
-                Judgement::Violation(evidence) => self.blame(context, Check::L5, availability::CATEGORY, *evidence),
+                Judgement::Violation(evidence) => self.blame(ctx, Check::L5, availability::CATEGORY, *evidence),
                 Judgement::Undecided(text) => self.undecided = Some(text),
                 Judgement::Unchecked(text) => self.unchecked.push(text),
             }
         }
-        let tasks = backlog::unconsumed(model, nodes, context.at);
-        let abandoned = self.stalls.abandoned(context, model);
+        let tasks = backlog::unconsumed(model, nodes, ctx.at);
+        let abandoned = self.stalls.abandoned(ctx, model);
         let overdue = tasks
             .iter()
-            .find(|task| self.stalls.is_overdue_at_end(context, model, task));
+            .find(|task| self.stalls.is_overdue_at_end(ctx, model, task));
         if let Some(task) = overdue.or(abandoned.as_ref()) {
             if !self.has_stalled {
-                self.report_stall(context, model, stalls::STOPPED, task);
+                self.report_stall(ctx, model, stalls::STOPPED, task);
             }
         } else if let Some(task) = tasks.first() {
-            let text = self.explain(context, model, task).text;
+            let text = self.explain(ctx, model, task).text;
             self.undecided = Some(format!("`settle` ended before the programs had caught up: {text}"));
         } else if let Some(task) = backlog::uncommitted(model, nodes, is_service).first() {
-            let mut text = self.explain(context, model, task).text;
+            let mut text = self.explain(ctx, model, task).text;
             if causes::are_commits_one_short(model) {
                 text = format!(
                     "the commits are one record short, as when a program commits a record's own offset instead of the \
@@ -198,21 +198,21 @@ impl Programs {
         }
     }
 
-    fn report_suspicions(&mut self, context: &mut Context<'_>, model: &Model) {
+    fn report_suspicions(&mut self, ctx: &mut Context<'_>, model: &Model) {
         if !self.lag.is_zero() {
             return;
         }
         let overdue = self
             .overdue_commits
-            .get_or_insert_with(|| stuck_commits::overdue(context, model, &self.quiet, &self.stalls));
+            .get_or_insert_with(|| stuck_commits::overdue(ctx, model, &self.quiet, &self.stalls));
         let failing = SortedSet::from_iter(self.failing.iter().flat_map(|node| model.peers_of(*node)));
         overdue.retain(|(group, _)| model.external.claims.users(group).all(|node| !failing.contains(&node)));
-        stuck_commits::report(context, model, overdue);
-        core::mem::take(&mut self.late_failures).report(context, &self.stalls, &failing);
+        stuck_commits::report(ctx, model, overdue);
+        core::mem::take(&mut self.late_failures).report(ctx, &self.stalls, &failing);
     }
 
     /// The evidence for an unfinished task, including what held up its client.
-    fn explain(&self, context: &Context<'_>, model: &Model, task: &Task) -> Evidence {
+    fn explain(&self, ctx: &Context<'_>, model: &Model, task: &Task) -> Evidence {
         let is_selected = |node| match task.node {
             Some(owner) => model.groups.workers.is_one_program(owner, node),
             None => model.contract.is_under_test(node),
@@ -232,30 +232,30 @@ impl Programs {
             .min()
             .or_else(|| last_progress(model))
             .unwrap_or_default();
-        let until = model.external.handling.stopping.unwrap_or(context.at);
+        let until = model.external.handling.stopping.unwrap_or(ctx.at);
         let failure = self.last_failure.clone().filter(|failure| failure.at >= since);
         let causes = Vec::from_iter(
             failure
                 .into_iter()
-                .chain(self.causes.stall_causes(context, is_selected, since)),
+                .chain(self.causes.stall_causes(ctx, is_selected, since)),
         );
         let mut clauses = vec![task.text.clone()];
-        clauses.extend(task.node.and_then(|node| causes::missing_join(context, model, node)));
-        clauses.extend(causes::last_request(context, model, is_selected, until));
+        clauses.extend(task.node.and_then(|node| causes::missing_join(ctx, model, node)));
+        clauses.extend(causes::last_request(ctx, model, is_selected, until));
         clauses.extend(causes.first().map(|cause| cause.text.clone()));
         let subject = Subject {
             nodes: task.node.into_iter().collect(),
             records: causes::oldest_uncommitted(model, is_selected).into_iter().collect(),
             is_stall: true,
-            cause: task.node.and_then(|node| self.causes.missing_reset(context, node)),
+            cause: task.node.and_then(|node| self.causes.missing_reset(ctx, node)),
             ..Subject::during(since.min(until)..until)
         };
         Evidence::from(clauses.join("; ")).and(causes).about(subject)
     }
 
-    fn report_stall(&mut self, context: &mut Context<'_>, model: &Model, category: &str, task: &Task) {
-        let (mut evidence, last) = (self.explain(context, model, task), last_progress(model));
-        let idle = show_seconds(context.at.time.since(last.unwrap_or_default().time));
+    fn report_stall(&mut self, ctx: &mut Context<'_>, model: &Model, category: &str, task: &Task) {
+        let (mut evidence, last) = (self.explain(ctx, model, task), last_progress(model));
+        let idle = show_seconds(ctx.at.time.since(last.unwrap_or_default().time));
         // On real brokers, the scenario's simulated consumers are judged here too, but `last_progress` covers only
         // programs.
         if last.is_some() || !model.contract.has_real_brokers {
@@ -264,17 +264,17 @@ impl Programs {
         let text = "the last delivery, commit or output".to_owned();
         let evidence = evidence
             .and(last.map(|at| Line { at, text }))
-            .because(context.at, &task.text);
+            .because(ctx.at, &task.text);
         self.has_stalled = true;
-        self.blame(context, Check::StalledConsumer, category, evidence);
+        self.blame(ctx, Check::StalledConsumer, category, evidence);
     }
 
-    fn report_failure(&mut self, context: &mut Context<'_>, model: &Model, failure: &str) {
-        let name = match model.contract.is_service(context.node) {
-            true => context.name().to_string(),
+    fn report_failure(&mut self, ctx: &mut Context<'_>, model: &Model, failure: &str) {
+        let name = match model.contract.is_service(ctx.node) {
+            true => ctx.name().to_string(),
             false => "the command".to_owned(),
         };
-        let (mut lines, (suspect, records), at) = (failure.lines(), causes::last_records(context, model), context.at);
+        let (mut lines, (suspect, records), at) = (failure.lines(), causes::last_records(ctx, model), ctx.at);
         let mut text = format!("{name} {}", lines.next().unwrap_or_default());
         text.extend(
             error_line(lines.clone())
@@ -282,7 +282,7 @@ impl Programs {
                 .map(|line| format!(" after printing `{line}`")),
         );
         text.extend(records.first().map(|record| format!("; {}", record.text)));
-        if let Some(damage) = model.recent_disk_damage(context.node, at) {
+        if let Some(damage) = model.recent_disk_damage(ctx.node, at) {
             text = format!("{damage}. Then {text}");
         }
         let printed = lines
@@ -291,32 +291,32 @@ impl Programs {
         let evidence = |did: &str| {
             let subject = Subject {
                 summary: Some(format!("{name} {did}")),
-                ..causes::subject_of_failure(context, model, suspect, failure)
+                ..causes::subject_of_failure(ctx, model, suspect, failure)
             };
             Evidence::from(text.clone())
                 .and(records.clone())
                 .and(printed.clone())
                 .about(subject)
         };
-        if !model.contract.restarting.contains(&context.node) {
+        if !model.contract.restarting.contains(&ctx.node) {
             let evidence = evidence("failed");
-            return self.blame(context, Check::CommandFailed, "a command failed", evidence);
+            return self.blame(ctx, Check::CommandFailed, "a command failed", evidence);
         }
         self.late_failures
-            .crashed(context, model, &self.quiet, evidence("crashed long after any fault"));
+            .crashed(ctx, model, &self.quiet, evidence("crashed long after any fault"));
         let evidence = evidence("keeps failing after its restarts");
         self.last_failure = Some(Line::new(at, evidence.text.clone()));
-        if let Some(mut evidence) = self.crash_loops.failed(context, model, suspect, evidence) {
+        if let Some(mut evidence) = self.crash_loops.failed(ctx, model, suspect, evidence) {
             evidence.text += &format!("; that happened {CRASHES} times in a row");
-            self.blame(context, Check::CrashLoop, CATEGORY, evidence);
+            self.blame(ctx, Check::CrashLoop, CATEGORY, evidence);
         }
     }
 
-    fn blame(&mut self, context: &mut Context<'_>, check: Check, category: &str, evidence: Evidence) {
+    fn blame(&mut self, ctx: &mut Context<'_>, check: Check, category: &str, evidence: Evidence) {
         self.failing.extend(evidence.nodes().iter().copied());
         match self.host_lag() {
             Some(lag) => self.undecided = Some(format!("{lag}; that may be why {}", evidence.text)),
-            None => context.bare_violation(check, category, || evidence),
+            None => ctx.bare_violation(check, category, || evidence),
         }
     }
 

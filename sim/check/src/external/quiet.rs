@@ -46,24 +46,24 @@ struct Problems {
 }
 
 impl Quiet {
-    pub fn on_response(&mut self, context: &Context<'_>, response: &Response) {
-        let problems = self.programs.entry(context.node).or_default();
+    pub fn on_response(&mut self, ctx: &Context<'_>, response: &Response) {
+        let problems = self.programs.entry(ctx.node).or_default();
         let error = first_error(response);
         if error.is_some() {
-            problems.delay = context.at.time;
+            problems.delay = ctx.at.time;
         }
         match (response, error) {
-            (Response::Metadata(_), None) => problems.refreshed = context.at.time,
-            (Response::Metadata(_), _) => problems.stale_metadata = context.at.time,
-            (_, Some(error)) if STALE_METADATA.contains(&error) => problems.stale_metadata = context.at.time,
+            (Response::Metadata(_), None) => problems.refreshed = ctx.at.time,
+            (Response::Metadata(_), _) => problems.stale_metadata = ctx.at.time,
+            (_, Some(error)) if STALE_METADATA.contains(&error) => problems.stale_metadata = ctx.at.time,
             _ => {}
         }
     }
 
-    pub fn tick(&mut self, context: &Context<'_>, model: &Model) {
-        let now = context.at.time;
+    pub fn tick(&mut self, ctx: &Context<'_>, model: &Model) {
+        let now = ctx.at.time;
         let previous = core::mem::replace(&mut self.last_tick, now);
-        for &node in &context.nodes.disturbances.clients {
+        for &node in &ctx.nodes.disturbances.clients {
             if !model.contract.is_service(node) {
                 continue;
             }
@@ -75,11 +75,11 @@ impl Quiet {
                     incident.node == peer && last_change.time >= previous
                 })
             };
-            if context.is_program_excused(model, node, previous) || model.peers_of(node).into_iter().any(was_down) {
+            if ctx.is_program_excused(model, node, previous) || model.peers_of(node).into_iter().any(was_down) {
                 let ongoing = problems.fault.filter(|(_, end)| *end == previous);
                 problems.fault = Some((ongoing.map_or(previous, |(began, _)| began), now));
             }
-            if is_kept_waiting(context, model, node) {
+            if is_kept_waiting(ctx, model, node) {
                 problems.delay = now;
             }
         }
@@ -91,27 +91,27 @@ impl Quiet {
     }
 
     /// How long nothing has gone wrong for the current process of `node`.
-    pub fn length(&self, context: &Context<'_>, model: &Model, node: NodeId) -> Duration {
-        if context.is_program_excused(model, node, self.last_tick) {
+    pub fn length(&self, ctx: &Context<'_>, model: &Model, node: NodeId) -> Duration {
+        if ctx.is_program_excused(model, node, self.last_tick) {
             return Duration::ZERO;
         }
         let problems = self.programs.get(&node).copied().unwrap_or_default();
         let mut assignments = model.external.handling.assignments.iter();
         let assigned = assignments.rfind(|change| change.node == node && change.is_gain);
         let ends = [
-            Some(context.nodes.started_at(node).time),
+            Some(ctx.nodes.started_at(node).time),
             problems.fault.map(|(_, end)| end),
             assigned.map(|change| change.at.time),
-            bad_calls(context, model, node).map(|call| end_of(call, context)).max(),
+            bad_calls(ctx, model, node).map(|call| end_of(call, ctx)).max(),
         ];
         let since = ends.into_iter().flatten().fold(problems.delay, SimTime::max);
-        context.at.time.since(since)
+        ctx.at.time.since(since)
     }
 
     /// Whether a program may still be reacting to an old error. It may be backing off, waiting for its next metadata
     /// refresh, or checking for failed sends only before it commits.
-    pub fn has_open_error(&self, context: &Context<'_>, model: &Model, node: NodeId) -> bool {
-        let horizon = context.ago(LONGEST_TIMEOUT);
+    pub fn has_open_error(&self, ctx: &Context<'_>, model: &Model, node: NodeId) -> bool {
+        let horizon = ctx.ago(LONGEST_TIMEOUT);
         let commits = model.external.claims.of(node).any(|claim| claim.is_committing(model));
         let is_overcome = |failed: &Call| {
             let later = model.external.handling.calls.since(failed.ended.time).iter();
@@ -122,43 +122,43 @@ impl Quiet {
                 successes.any(|call| call.is_like(failed) || call.server == failed.server)
             }
         };
-        let writes = bad_calls(context, model, node).filter(|call| call.is_producer_call() || call.is_to_dependency());
+        let writes = bad_calls(ctx, model, node).filter(|call| call.is_producer_call() || call.is_to_dependency());
         let last_failure = writes.max_by_key(|call| call.ended);
         let problems = self.programs.get(&node).copied().unwrap_or_default();
-        let exits = model.brokers.keys().map(|broker| context.nodes.ended_at(*broker).time);
+        let exits = model.brokers.keys().map(|broker| ctx.nodes.ended_at(*broker).time);
         let outdated = exits.fold(problems.stale_metadata, SimTime::max);
         outdated > problems.refreshed.max(horizon)
             || last_failure.is_some_and(|call| call.ended.time > horizon && !is_overcome(call))
     }
 }
 
-fn end_of(call: &Call, context: &Context<'_>) -> SimTime {
+fn end_of(call: &Call, ctx: &Context<'_>) -> SimTime {
     if call.ending == Ending::Open {
-        context.at.time
+        ctx.at.time
     } else {
         call.ended.time
     }
 }
 
 /// The calls of the current process that failed or were slow, except for calls that routinely fail without any fault.
-fn bad_calls<'a>(context: &'a Context<'_>, model: &'a Model, node: NodeId) -> impl Iterator<Item = &'a Call> {
-    let routine = RoutineErrors::before(&model.external.handling, context.at.time);
-    let calls = model.external.handling.calls.since(context.nodes.started_at(node).time);
+fn bad_calls<'a>(ctx: &'a Context<'_>, model: &'a Model, node: NodeId) -> impl Iterator<Item = &'a Call> {
+    let routine = RoutineErrors::before(&model.external.handling, ctx.at.time);
+    let calls = model.external.handling.calls.since(ctx.nodes.started_at(node).time);
     calls.iter().filter(move |call| {
-        let waited = end_of(call, context).since(call.sent.time);
+        let waited = end_of(call, ctx).since(call.sent.time);
         let is_cut_short = matches!(call.ending, Ending::Open | Ending::Abandoned) && waited < ROUND_TRIP;
         call.client == node && (waited > SLOW || call.has_failed() && !is_cut_short && !routine.includes(call))
     })
 }
 
-fn is_kept_waiting(context: &Context<'_>, model: &Model, node: NodeId) -> bool {
+fn is_kept_waiting(ctx: &Context<'_>, model: &Model, node: NodeId) -> bool {
     let external = &model.external;
-    let long_ago = context.ago(SLOW);
+    let long_ago = ctx.ago(SLOW);
     let read = external.reads.cursors.keys().filter(|(reader, _)| *reader == node);
     let mut logs = read.filter_map(|(_, partition)| Some(&model.find(*partition)?.committed_log));
-    let mut throttling = context.nodes.disturbances.throttling(context.at.time);
+    let mut throttling = ctx.nodes.disturbances.throttling(ctx.at.time);
     let mut requests = external.open_requests(node);
-    requests.any(|sent| sent.time < long_ago && sent >= context.nodes.started_at(node))
+    requests.any(|sent| sent.time < long_ago && sent >= ctx.nodes.started_at(node))
         || logs.any(|log| log.stable_end(Offset::ZERO) < log.end_at(long_ago))
         || throttling.any(|(throttled, until)| throttled == node && until >= long_ago)
 }

@@ -12,7 +12,7 @@ use crate::verdict::Check;
 
 const CATEGORY: &str = "a race detector printed a report";
 
-pub(super) fn judge(report: &Report, context: &mut Context<'_>, model: &Model) {
+pub(super) fn judge(report: &Report, ctx: &mut Context<'_>, model: &Model) {
     // A source or a sink has no node, and is not under test.
     let Some((&node, _)) = model.contract.names.iter().find(|(_, name)| **name == report.program) else {
         return;
@@ -24,7 +24,7 @@ pub(super) fn judge(report: &Report, context: &mut Context<'_>, model: &Model) {
         step: earlier.last().map_or(0, |call| call.sent.step),
         time: report.time,
     };
-    context.earlier(at).bare_violation(Check::DataRace, CATEGORY, || {
+    ctx.earlier(at).bare_violation(Check::DataRace, CATEGORY, || {
         Evidence::from(report.sentence()).about(Subject {
             nodes: vec![node],
             last_lines: report.quoted(),

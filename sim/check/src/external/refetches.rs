@@ -36,7 +36,7 @@ impl Refetches {
         }
     }
 
-    pub fn received(&mut self, context: &Context<'_>, model: &Model, response: &Response) -> Option<Evidence> {
+    pub fn received(&mut self, ctx: &Context<'_>, model: &Model, response: &Response) -> Option<Evidence> {
         let Response::Fetch(body) = response else { return None };
         let mut stuck = None;
         for read in body
@@ -45,23 +45,23 @@ impl Refetches {
             .filter(|read| read.records.iter().all(RecordBatch::is_control))
         {
             if let Some(marker) = read.records.first()
-                && let Some(streak) = self.on_marker((context.node, read.partition), marker.base_offset(), context.at)
+                && let Some(streak) = self.on_marker((ctx.node, read.partition), marker.base_offset(), ctx.at)
             {
                 stuck = Some((read.partition, streak));
             }
         }
-        let (partition, Streak { offset, since, .. }) = stuck.filter(|_| model.contract.is_under_test(context.node))?;
+        let (partition, Streak { offset, since, .. }) = stuck.filter(|_| model.contract.is_under_test(ctx.node))?;
         let text = format!(
             "{} fetched offset {offset} of {} {REPEATS} times in a row, although each response had the transaction \
              marker at that offset",
-            context.name(),
+            ctx.name(),
             model.label(partition)
         );
         let subject = Subject {
-            nodes: vec![context.node],
+            nodes: vec![ctx.node],
             summary: Some(CATEGORY.to_owned()),
             cause: Some("its client does not advance after a response that has no record".to_owned()),
-            ..Subject::during(since..context.at)
+            ..Subject::during(since..ctx.at)
         };
         Some(
             Evidence::from(text)

@@ -15,46 +15,41 @@ use crate::{Checks, Derived};
 impl Checks {
     /// Handles traffic on a client's connection.
     pub fn client_traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
-        let context = &mut context!(self, at, link.client);
+        let ctx = &mut context!(self, at, link.client);
         let (model, rules) = (&mut self.model, &mut self.rules);
         if model.contract.authorizer.is_some() {
-            rules.authorized_traffic(context, model, link, traffic);
+            rules.authorized_traffic(ctx, model, link, traffic);
         }
         match traffic {
             Traffic::Opened => {}
             Traffic::Requested(id, request) => {
-                rules.client_requested(context, model, request);
+                rules.client_requested(ctx, model, request);
                 model.transactions.note_protocol(request);
                 if is_share_request(request) {
-                    rules.route_share_request(context, model, request);
+                    rules.route_share_request(ctx, model, request);
                 }
-                model.wire_requested(context, link, id, request);
+                model.wire_requested(ctx, link, id, request);
             }
             Traffic::Received(id) => model.wire_received(link, id),
             Traffic::Responded(id, response) => {
                 let request = model.external.request(link, id);
-                rules.broker_responded(
-                    context,
-                    model,
-                    request.map(|(sent, request)| (*sent, request)),
-                    response,
-                );
+                rules.broker_responded(ctx, model, request.map(|(sent, request)| (*sent, request)), response);
                 if let Some((sent, request)) = &request.filter(|(_, request)| is_share_request(request)).cloned() {
                     let exchange = ShareExchange::new(link, sent.time, request, response);
-                    rules.route_share_response(context, model, exchange);
+                    rules.route_share_response(ctx, model, exchange);
                 }
                 model.wire_responded(link, id);
             }
             Traffic::Returned(id, response) => {
                 if let Some((sent, request)) = model.external.request(link, id) {
-                    rules.client_received(context, model, link.server, *sent, request, response);
+                    rules.client_received(ctx, model, link.server, *sent, request, response);
                     if is_share_request(request) {
                         let request = request.clone();
                         let exchange = ShareExchange::new(link, sent.time, &request, response);
-                        rules.route_share_receipt(context, model, exchange);
+                        rules.route_share_receipt(ctx, model, exchange);
                     }
                 }
-                model.wire_returned(context, link, id, response);
+                model.wire_returned(ctx, link, id, response);
             }
             Traffic::Closed | Traffic::Lost => {
                 let ending = if matches!(traffic, Traffic::Closed) {
@@ -63,7 +58,7 @@ impl Checks {
                     Ending::Broken
                 };
                 model.external.handling.calls.closed(at, link, ending);
-                model.wire_closed(context, link);
+                model.wire_closed(ctx, link);
             }
             // A real node may still serve the requests that it has received, until it closes the connection too.
             Traffic::Abandoned if model.contract.has_real_brokers => {}

@@ -91,7 +91,7 @@ impl Stalls {
     }
 
     /// Returns a task that is so overdue that finishing it later would not help, with the category of its finding.
-    pub fn tick(&mut self, context: &Context<'_>, model: &Model) -> Option<(&'static str, Task)> {
+    pub fn tick(&mut self, ctx: &Context<'_>, model: &Model) -> Option<(&'static str, Task)> {
         let progress = last_progress(model);
         if progress > self.progress {
             self.progress = progress;
@@ -106,16 +106,16 @@ impl Stalls {
             }
             return None;
         }
-        let tasks = backlog::unconsumed(model, context.nodes, context.at);
-        self.note_silences(context, model, &tasks);
+        let tasks = backlog::unconsumed(model, ctx.nodes, ctx.at);
+        self.note_silences(ctx, model, &tasks);
         // A program that has done nothing yet may still be starting.
         if tasks.is_empty() || progress.is_none() {
             return None;
         }
-        if !is_available(context, model) {
-            self.unavailable = context.at.time;
+        if !is_available(ctx, model) {
+            self.unavailable = ctx.at.time;
         }
-        let (category, excuses, min, back_off) = if self.is_only_refused(context, model) {
+        let (category, excuses, min, back_off) = if self.is_only_refused(ctx, model) {
             (
                 NO_FAILOVER,
                 Excuses::Impairment,
@@ -138,11 +138,8 @@ impl Stalls {
             let silence = &self.silences[&task.node];
             let budget = self.budget(model, node).max(min);
             let deadline = Deadline::new(Scope::Servers, excuses, silence.since.max(self.unavailable), budget);
-            model
-                .peers_of(node)
-                .into_iter()
-                .any(|peer| context.nodes.is_awake(peer))
-                && context.is_program_overdue(
+            model.peers_of(node).into_iter().any(|peer| ctx.nodes.is_awake(peer))
+                && ctx.is_program_overdue(
                     model,
                     node,
                     deadline
@@ -154,7 +151,7 @@ impl Stalls {
     }
 
     /// Whether a task that is unfinished at the end of the trial has had enough time.
-    pub fn is_overdue_at_end(&self, context: &Context<'_>, model: &Model, task: &Task) -> bool {
+    pub fn is_overdue_at_end(&self, ctx: &Context<'_>, model: &Model, task: &Task) -> bool {
         let Some(silence) = self
             .silences
             .get(&task.node)
@@ -162,7 +159,7 @@ impl Stalls {
         else {
             return false;
         };
-        let clients = context.nodes.disturbances.clients.iter().copied();
+        let clients = ctx.nodes.disturbances.clients.iter().copied();
         let mut owners = clients.filter(|node| {
             task.node
                 .map_or(model.contract.is_service(*node), |owner| owner == *node)
@@ -174,36 +171,36 @@ impl Stalls {
             .filter(|((node, _), _)| task.node == Some(*node))
             .filter_map(|(_, cursor)| Some(cursor.delivered?.1.time));
         let since = deliveries.fold(silence.since, SimTime::max);
-        owners.all(|node| self.has_outlasted(context, model, node, since, IDLE))
+        owners.all(|node| self.has_outlasted(ctx, model, node, since, IDLE))
     }
 
     /// Records which programs are silent when they are asked to stop. They may still flush what they have buffered.
-    pub fn stopping(&mut self, context: &Context<'_>, model: &Model) {
+    pub fn stopping(&mut self, ctx: &Context<'_>, model: &Model) {
         let Some(progress) = last_progress(model) else { return };
         let instances = model.contract.instances.keys().copied();
-        let silent = instances.filter(|node| self.has_outlasted(context, model, *node, progress.time, LONGEST_BATCH));
+        let silent = instances.filter(|node| self.has_outlasted(ctx, model, *node, progress.time, LONGEST_BATCH));
         self.silent_at_stop = silent.map(|node| (node, progress)).collect();
     }
 
     /// A write to a sink that a program made neither in time nor during its shutdown.
-    pub fn abandoned(&self, context: &Context<'_>, model: &Model) -> Option<Task> {
+    pub fn abandoned(&self, ctx: &Context<'_>, model: &Model) -> Option<Task> {
         let progress = last_progress(model)?;
         let pipelines = model.external.pipelines.iter();
-        let mut tasks = pipelines.flat_map(|pipeline| backlog::unstored(model, context.nodes, pipeline));
+        let mut tasks = pipelines.flat_map(|pipeline| backlog::unstored(model, ctx.nodes, pipeline));
         tasks.find(|task| task.node.and_then(|node| self.silent_at_stop.get(&node)) == Some(&progress))
     }
 
-    fn has_outlasted(&self, context: &Context<'_>, model: &Model, node: NodeId, since: SimTime, min: Duration) -> bool {
+    fn has_outlasted(&self, ctx: &Context<'_>, model: &Model, node: NodeId, since: SimTime, min: Duration) -> bool {
         let budget = self.budget(model, node).max(min);
         let deadline = Deadline::new(Scope::Servers, Excuses::OnlyChanges, since, budget).without_slack();
-        context.is_program_overdue(
+        ctx.is_program_overdue(
             model,
             node,
             deadline.backing_off(slack::BACK_OFF + rejoin_time(model, node)),
         )
     }
 
-    fn note_silences(&mut self, context: &Context<'_>, model: &Model, tasks: &[Task]) {
+    fn note_silences(&mut self, ctx: &Context<'_>, model: &Model, tasks: &[Task]) {
         let owners: SortedSet<Option<NodeId>> = tasks.iter().map(|task| task.node).collect();
         self.silences.retain(|owner, _| owners.contains(owner));
         for owner in owners {
@@ -212,15 +209,15 @@ impl Stalls {
                 unexplained: Some(Duration::ZERO),
             });
             let is_free = owner.is_some_and(|node| {
-                context.nodes.is_up(node)
+                ctx.nodes.is_up(node)
                     && rejoin_time(model, node).is_zero()
-                    && !context.is_program_excused(model, node, context.ago(slack::RECOVERY))
+                    && !context.is_program_excused(model, node, ctx.ago(slack::RECOVERY))
             });
             silence.unexplained = silence
                 .unexplained
-                .and(is_free.then(|| context.at.time.since(silence.since)));
+                .and(is_free.then(|| ctx.at.time.since(silence.since)));
         }
-        self.checked = context.at.time;
+        self.checked = ctx.at.time;
     }
 
     pub fn pace(&self, node: NodeId) -> Duration {
@@ -256,23 +253,18 @@ impl Stalls {
     }
 
     /// Whether the only fault is that some brokers refuse connections.
-    fn is_only_refused(&self, context: &Context<'_>, model: &Model) -> bool {
-        let nodes = context.nodes;
+    fn is_only_refused(&self, ctx: &Context<'_>, model: &Model) -> bool {
+        let nodes = ctx.nodes;
         let is_fine = |node: &NodeId| self.refusing.contains(node) || nodes.was_stopped(*node) || nodes.is_awake(*node);
         !self.refusing.is_empty()
             && model.contract.names.keys().all(is_fine)
-            && nodes
-                .disturbances
-                .faults(context.at.time, context.at.time)
-                .next()
-                .is_none()
+            && nodes.disturbances.faults(ctx.at.time, ctx.at.time).next().is_none()
     }
 }
 
-fn is_available(context: &Context<'_>, model: &Model) -> bool {
+fn is_available(ctx: &Context<'_>, model: &Model) -> bool {
     let mut partitions = model.partitions.iter().filter(|partition| model.exists(partition));
-    model.quorum.works(context.nodes, context.at.time)
-        && partitions.all(|partition| partition.led_for(context).is_some())
+    model.quorum.works(ctx.nodes, ctx.at.time) && partitions.all(|partition| partition.led_for(ctx).is_some())
 }
 
 /// How long a program without an assignment may have to wait for a dead member's session to expire.

@@ -36,7 +36,7 @@ impl Rule for RebalanceStorms {
         }
     }
 
-    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, ctx: &mut Context<'_>, model: &Model, event: &Event) {
         if model.contract.real_clients.is_empty() {
             return;
         }
@@ -51,7 +51,7 @@ impl Rule for RebalanceStorms {
                         event.member,
                         sim_events::describe::removal(event.cause)
                     );
-                    churn.removal = Some(Line { at: context.at, text });
+                    churn.removal = Some(Line { at: ctx.at, text });
                 }
             }
             Event::MemberChanged(event) => {
@@ -61,7 +61,7 @@ impl Rule for RebalanceStorms {
                 {
                     churn.rounds.push(removal);
                     if churn.rounds.len() == ROUNDS {
-                        report(context, model, &event.group, &churn.rounds);
+                        report(ctx, model, &event.group, &churn.rounds);
                     }
                 }
             }
@@ -70,16 +70,16 @@ impl Rule for RebalanceStorms {
     }
 }
 
-fn report(context: &mut Context<'_>, model: &Model, group: &GroupId, rounds: &[Line]) {
+fn report(ctx: &mut Context<'_>, model: &Model, group: &GroupId, rounds: &[Line]) {
     let (since, last): (At, _) = (rounds[0].at, &rounds[ROUNDS - 1].text);
     let mut users = model.external.claims.users(group);
     if users.any(|node| model.contract.is_service(node) && !context.is_program_excused(model, node, since.time)) {
         let subject = Subject {
             nodes: model.external.claims.users(group).collect(),
-            ..Subject::during(since..context.at)
+            ..Subject::during(since..ctx.at)
         };
         let category = "a group keeps rebalancing without a fault";
-        context.bare_violation(Check::RebalanceStorm, category, || {
+        ctx.bare_violation(Check::RebalanceStorm, category, || {
             let text = format!(
                 "group {group} lost a member and rebalanced {ROUNDS} times since {}; last, {last}",
                 since.time

@@ -28,7 +28,7 @@ const SPAN: Duration = Duration::from_secs(5);
 /// The partitions whose owners have had nothing left to do but commit, for longer than any common commit interval.
 pub(super) type Overdue = SortedSet<(GroupId, TopicPartition)>;
 
-pub(super) fn overdue(context: &Context<'_>, model: &Model, quiet: &Quiet, stalls: &Stalls) -> Overdue {
+pub(super) fn overdue(ctx: &Context<'_>, model: &Model, quiet: &Quiet, stalls: &Stalls) -> Overdue {
     let external = &model.external;
     let progress = last_progress(model).unwrap_or_default();
     let mut overdue = Overdue::new();
@@ -55,9 +55,9 @@ pub(super) fn overdue(context: &Context<'_>, model: &Model, quiet: &Quiet, stall
             .get(&key)
             .map_or(worked, |(_, at)| worked.max(*at));
         if model.contract.is_service(node)
-            && context.nodes.is_up(node)
-            && context.at.time.since(busy.time) >= INTERVAL.max(stalls.budget(model, node))
-            && quiet.length(context, model, node) >= INTERVAL
+            && ctx.nodes.is_up(node)
+            && ctx.at.time.since(busy.time) >= INTERVAL.max(stalls.budget(model, node))
+            && quiet.length(ctx, model, node) >= INTERVAL
         {
             overdue.insert(key);
         }
@@ -66,14 +66,14 @@ pub(super) fn overdue(context: &Context<'_>, model: &Model, quiet: &Quiet, stall
 }
 
 /// Reports the overdue partitions that were not committed during shutdown either.
-pub(super) fn report(context: &mut Context<'_>, model: &Model, overdue: &Overdue) {
+pub(super) fn report(ctx: &mut Context<'_>, model: &Model, overdue: &Overdue) {
     for claim in model.active_and_paused_claims().0 {
         if overdue.contains(&(claim.group.clone(), claim.partition))
             && claim.is_committing(model)
             && !claim.is_self_fed(model)
-            && let Some(evidence) = evidence(context, model, claim)
+            && let Some(evidence) = evidence(ctx, model, claim)
         {
-            context.finding(
+            ctx.finding(
                 Check::StuckCommit,
                 Clause::Suspected.into(),
                 CATEGORY,
@@ -84,7 +84,7 @@ pub(super) fn report(context: &mut Context<'_>, model: &Model, overdue: &Overdue
     }
 }
 
-fn evidence(context: &Context<'_>, model: &Model, claim: &Claim) -> Option<Evidence> {
+fn evidence(ctx: &Context<'_>, model: &Model, claim: &Claim) -> Option<Evidence> {
     let handling = &model.external.handling;
     let partition = claim.uncommitted(model)?;
     let committed = claim.committed(model).unwrap_or_default();
@@ -120,7 +120,7 @@ fn evidence(context: &Context<'_>, model: &Model, claim: &Claim) -> Option<Evide
     if received < RECORDS || lag <= 2 * advances.max().unwrap_or_default() || last.time.since(first.time) < SPAN {
         return None;
     }
-    let name = context.nodes.named(claim.node);
+    let name = ctx.nodes.named(claim.node);
     let attempts = if has_tried {
         "its later commits failed"
     } else {

@@ -18,18 +18,11 @@ pub(crate) struct Assignments;
 impl Rule for Assignments {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn group_event(
-        &mut self,
-        context: &mut Context<'_>,
-        model: &Model,
-        group: &Group,
-        term: Option<Term>,
-        event: &Event,
-    ) {
+    fn group_event(&mut self, ctx: &mut Context<'_>, model: &Model, group: &Group, term: Option<Term>, event: &Event) {
         let (Event::MemberChanged(payload), Some(Term { is_newest: true, .. })) = (event, term) else {
             return;
         };
-        let (members, nodes) = (&group.members, context.nodes);
+        let (members, nodes) = (&group.members, ctx.nodes);
         let had = members.get(&payload.member).map_or(&[][..], |member| &member.assigned);
         for partition in payload
             .assigned
@@ -41,7 +34,7 @@ impl Rule for Assignments {
                 !is_same && (other.assigned.contains(partition) || other.revoking.contains(partition))
             });
             let Some((holder, _)) = holder else { continue };
-            let mut classification = Classification::Violation;
+            let mut class = Classification::Violation;
             // An upgrade right after a downgrade restores the target assignments from before the downgrade, which say
             // nothing about current ownership.
             if members.upgraded_early_at == members.upgraded_at && members.upgraded_in == Some(payload.epoch) {
@@ -52,10 +45,10 @@ impl Rule for Assignments {
                 if !is_owned || !group.owners.is_running(nodes, &payload.member) {
                     continue;
                 }
-                classification = Weakness::UpgradeAfterDowngrade.into();
+                class = Weakness::UpgradeAfterDowngrade.into();
             }
             let category = "a partition was assigned before its owner had revoked it";
-            context.finding(Check::G4, classification, category, &group.notes, || {
+            ctx.finding(Check::G4, class, category, &group.notes, || {
                 let (new, old) = (
                     group.owners.name(nodes, &payload.member),
                     group.owners.name(nodes, holder),
@@ -67,14 +60,14 @@ impl Rule for Assignments {
         }
     }
 
-    fn group_settled(&mut self, context: &mut Context<'_>, model: &Model, group: &Group, at: At, epoch: GroupEpoch) {
-        let (id, nodes, context) = (&group.id, context.nodes, &mut context.earlier(at));
+    fn group_settled(&mut self, ctx: &mut Context<'_>, model: &Model, group: &Group, at: At, epoch: GroupEpoch) {
+        let (id, nodes, ctx) = (&group.id, ctx.nodes, &mut ctx.earlier(at));
         let mut owners = SortedMap::new();
         for (member, partition) in
             (group.members.certain()).flat_map(|(id, of)| of.assigned.iter().map(move |of| (id, *of)))
         {
             if let Some(other) = owners.insert(partition, member) {
-                context.violation(Check::G2, "a partition is assigned twice", &group.notes, || {
+                ctx.violation(Check::G2, "a partition is assigned twice", &group.notes, || {
                     let (one, other) = (group.owners.name(nodes, other), group.owners.name(nodes, member));
                     let label = model.label(partition);
                     format!("group {id} became stable in epoch {epoch} with {label} assigned to both {one} and {other}")
@@ -88,7 +81,7 @@ impl Rule for Assignments {
         {
             let previous = TopicPartition::new(partition.topic, partition.partition.0 - 1);
             if !owners.contains_key(&previous) {
-                violation!(context, group, Check::G2 => "a partition is assigned to nobody",
+                violation!(ctx, group, Check::G2 => "a partition is assigned to nobody",
                     "became stable in epoch {epoch} without an owner for {}", model.label(previous));
             }
         }

@@ -62,16 +62,16 @@ struct MemberAssignment {
 impl Rule for Assignors {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn group_request_sent(&mut self, context: &mut Context<'_>, model: &Model, request: &Request) {
+    fn group_request_sent(&mut self, ctx: &mut Context<'_>, model: &Model, request: &Request) {
         if let Request::SyncGroup(sync) = request
             && let Some(group) = model.groups.named(&sync.group.0)
         {
-            let unknown_topics = self.unknown_topics.get(&context.node).cloned().unwrap_or_default();
+            let unknown_topics = self.unknown_topics.get(&ctx.node).cloned().unwrap_or_default();
             let of = self.of(group);
-            if of.leaders.contains_key(&context.node) {
+            if of.leaders.contains_key(&ctx.node) {
                 of.unknown_topics = unknown_topics;
             }
-            of.leader_assigned(context, group, sync);
+            of.leader_assigned(ctx, group, sync);
         }
     }
 
@@ -86,7 +86,7 @@ impl Rule for Assignors {
 
     fn group_response_received(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         request: &Request,
         response: &Response,
@@ -98,10 +98,10 @@ impl Rule for Assignors {
                 };
                 if !body.members.is_empty() && body.member != body.leader {
                     let category = "a member other than the leader received the list of members";
-                    violation!(context, context.name(), Check::WrongResponse => category,
+                    violation!(ctx, ctx.name(), Check::WrongResponse => category,
                         "received the subscriptions of group {}, which it does not lead", group.id);
                 }
-                self.of(group).joined(context, group, join, body);
+                self.of(group).joined(ctx, group, join, body);
             }
             (Request::SyncGroup(sync), Response::SyncGroup(body)) => {
                 let (Some(group), Ok(given)) =
@@ -109,11 +109,11 @@ impl Rule for Assignors {
                 else {
                     return;
                 };
-                if let Some(topics) = self.of(group).topics.get(&context.node)
+                if let Some(topics) = self.of(group).topics.get(&ctx.node)
                     && let Some((topic, _)) = given.partitions.iter().find(|(topic, _)| !topics.contains(topic))
                 {
-                    let member = context.name();
-                    context.violation(Check::G7, UNSUBSCRIBED, &group.notes, || {
+                    let member = ctx.name();
+                    ctx.violation(Check::G7, UNSUBSCRIBED, &group.notes, || {
                         format!(
                             "{member} of group {} was assigned {topic} without subscribing to it",
                             group.id
@@ -144,10 +144,10 @@ impl Rule for Assignors {
         }
     }
 
-    fn group_settled(&mut self, context: &mut Context<'_>, model: &Model, group: &Group, at: At, epoch: GroupEpoch) {
-        let context = &mut context.earlier(at);
-        self.of(group).check_topics(context, model, group, epoch);
-        self.of(group).coordinator_assigned(context, model, group, epoch);
+    fn group_settled(&mut self, ctx: &mut Context<'_>, model: &Model, group: &Group, at: At, epoch: GroupEpoch) {
+        let ctx = &mut ctx.earlier(at);
+        self.of(group).check_topics(ctx, model, group, epoch);
+        self.of(group).coordinator_assigned(ctx, model, group, epoch);
     }
 }
 
@@ -158,23 +158,14 @@ impl Assignors {
 }
 
 impl GroupHistory {
-    fn joined(
-        &mut self,
-        context: &mut Context<'_>,
-        group: &Group,
-        join: &JoinGroupRequest,
-        response: &JoinGroupResponse,
-    ) {
-        self.leaders.remove(&context.node);
+    fn joined(&mut self, ctx: &mut Context<'_>, group: &Group, join: &JoinGroupRequest, response: &JoinGroupResponse) {
+        self.leaders.remove(&ctx.node);
         let Some(chosen) = response.protocol.as_ref().filter(|_| response.error.is_ok()) else {
             return;
         };
         if join.protocols.iter().all(|(name, _)| name != chosen) {
-            let (member, category) = (
-                context.name(),
-                "a group chose an assignor that a member does not support",
-            );
-            violation!(context, group, Check::G7 => category,
+            let (member, category) = (ctx.name(), "a group chose an assignor that a member does not support");
+            violation!(ctx, group, Check::G7 => category,
                 "chose {chosen}, which {member} did not list");
         }
         let subscription = join
@@ -183,20 +174,19 @@ impl GroupHistory {
             .and_then(|(_, bytes)| Subscription::decode(bytes).ok());
         // A static member that returns without a rebalance gets its old assignment, whatever it subscribes to now.
         match join.member.is_none() && response.generation <= self.last.0 {
-            true => self.topics.remove(&context.node),
+            true => self.topics.remove(&ctx.node),
             false => self
                 .topics
-                .insert(context.node, subscription.map(|of| of.topics).unwrap_or_default()),
+                .insert(ctx.node, subscription.map(|of| of.topics).unwrap_or_default()),
         };
         if !response.members.is_empty() && !response.skip_assignment {
-            self.leaders
-                .insert(context.node, (response.clone(), self.received.clone()));
+            self.leaders.insert(ctx.node, (response.clone(), self.received.clone()));
         }
     }
 
     /// Classic protocol: checks the assignment in a SyncGroup request, if it comes from the group leader.
-    fn leader_assigned(&mut self, context: &mut Context<'_>, group: &Group, sync: &SyncGroupRequest) {
-        let Some((joined, received)) = self.leaders.remove(&context.node) else {
+    fn leader_assigned(&mut self, ctx: &mut Context<'_>, group: &Group, sync: &SyncGroupRequest) {
+        let Some((joined, received)) = self.leaders.remove(&ctx.node) else {
             return;
         };
         let (mut assignments, mut claimed) = (Vec::new(), Partitions::new());
@@ -234,11 +224,11 @@ impl GroupHistory {
                 assignment.had.retain(|partition| claimed.contains(partition));
             }
         }
-        self.check(context, group, assignor, sync.generation, assignments);
+        self.check(ctx, group, assignor, sync.generation, assignments);
     }
 
     /// Consumer protocol: checks the coordinator's assignment once the group is stable.
-    fn coordinator_assigned(&mut self, context: &mut Context<'_>, model: &Model, group: &Group, epoch: GroupEpoch) {
+    fn coordinator_assigned(&mut self, ctx: &mut Context<'_>, model: &Model, group: &Group, epoch: GroupEpoch) {
         let by_name = |partition: &TopicPartition| {
             let name = &model.topics[model.find(*partition)?.topic?].name;
             let was_never_deleted = model.partitions_of(name).take(1).all(|first| first.deleted.is_none());
@@ -257,7 +247,7 @@ impl GroupHistory {
         });
         if let Some(assignments) = assignments.collect() {
             let assignor = assignors.first().filter(|_| assignors.len() == 1);
-            self.check(context, group, assignor.unwrap_or(&""), epoch, assignments);
+            self.check(ctx, group, assignor.unwrap_or(&""), epoch, assignments);
         }
     }
 
@@ -274,14 +264,14 @@ impl GroupHistory {
     /// Checks an assignment. If `assignor` is empty, checks only what all assignors guarantee.
     fn check(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         group: &Group,
         assignor: &str,
         epoch: GroupEpoch,
         assignments: Vec<MemberAssignment>,
     ) {
         if let Some(category) = flaw(assignor, &assignments) {
-            context.violation(Check::G7, category, &group.notes, || {
+            ctx.violation(Check::G7, category, &group.notes, || {
                 let label = |(topic, index): &(TopicName, PartitionIndex)| format!("{topic}/{index}");
                 let list =
                     |assignment: &MemberAssignment| assignment.assigned.iter().map(label).collect::<Vec<_>>().join(" ");
@@ -305,7 +295,7 @@ impl GroupHistory {
 
     /// Checks that, if no member was added, every previously assigned topic that all members subscribe to is still
     /// assigned.
-    fn check_topics(&mut self, context: &mut Context<'_>, model: &Model, group: &Group, epoch: GroupEpoch) {
+    fn check_topics(&mut self, ctx: &mut Context<'_>, model: &Model, group: &Group, epoch: GroupEpoch) {
         let members: SortedSet<MemberId> = group.members.certain().map(|(id, _)| id.clone()).collect();
         let assigned = group.members.certain().flat_map(|(_, member)| &member.assigned);
         // A whole topic may be moving from one member to another.
@@ -316,8 +306,8 @@ impl GroupHistory {
             .collect();
         let (had_members, had_topics) = core::mem::replace(&mut self.shared, (members, topics));
         // A classic group leader can only assign the topics in its own metadata.
-        let since = context.ago(group.longest_session() + slack::RECOVERY);
-        let mut faults = context.nodes.disturbances.faults(since, context.at.time);
+        let since = ctx.ago(group.longest_session() + slack::RECOVERY);
+        let mut faults = ctx.nodes.disturbances.faults(since, ctx.at.time);
         let may_not_know = group.members.is_classic && faults.any(|(.., effect)| *effect == Effect::WrongMetadata);
         // If the group's log was lost, all members have joined a new group, whose epochs start over.
         let has_started_over = core::mem::replace(&mut self.shared_in, epoch) >= epoch;
@@ -337,7 +327,7 @@ impl GroupHistory {
             }
             let mut workers = model.groups.workers.of_group(&group.id).peekable();
             if workers.peek().is_some() && workers.all(|of| of.subscription().any(|topic| topic == name)) {
-                violation!(context, group, Check::G2 => "a topic is assigned to nobody",
+                violation!(ctx, group, Check::G2 => "a topic is assigned to nobody",
                     "became stable in epoch {epoch} without {name}, which its members had before");
             }
         }

@@ -33,71 +33,58 @@ impl Rule for Coordinators {
         }
     }
 
-    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, ctx: &mut Context<'_>, model: &Model, event: &Event) {
         match event {
-            Event::CoordinatorLoading(event) => self.check_unique(context, model, event.partition, event.leader_epoch),
+            Event::CoordinatorLoading(event) => self.check_unique(ctx, model, event.partition, event.leader_epoch),
             Event::CoordinatorLoaded(event) => {
-                self.check_unique(context, model, event.partition, event.leader_epoch);
-                self.check_state(context, model, event);
+                self.check_unique(ctx, model, event.partition, event.leader_epoch);
+                self.check_state(ctx, model, event);
             }
             _ => {}
         }
     }
 
-    fn group_event(
-        &mut self,
-        context: &mut Context<'_>,
-        model: &Model,
-        group: &Group,
-        term: Option<Term>,
-        event: &Event,
-    ) {
+    fn group_event(&mut self, ctx: &mut Context<'_>, model: &Model, group: &Group, term: Option<Term>, event: &Event) {
         let did = match (event, term) {
             (Event::OffsetsFetched(_), None) => "returned the offsets",
             (Event::TxnOffsetCommitted(_), None) => "accepted a transaction's offsets",
             _ => return,
         };
-        let (node, coordinators) = (context.name(), &model.groups.coordinators);
-        let (category, why) = match coordinators.is_loading(context, coordinators.partition_of(&group.id)) {
+        let (node, coordinators) = (ctx.name(), &model.groups.coordinators);
+        let (category, why) = match coordinators.is_loading(ctx, coordinators.partition_of(&group.id)) {
             true => ("a coordinator responded while it was loading", "was still loading it"),
             false => (
                 "a broker responded that is not the coordinator",
                 "is not its coordinator",
             ),
         };
-        context.bare_violation(Check::G1, category, || {
+        ctx.bare_violation(Check::G1, category, || {
             format!("{node} {did} of group {} although it {why}", group.id)
         });
     }
 }
 
 impl Coordinators {
-    fn check_unique(
-        &mut self,
-        context: &mut Context<'_>,
-        model: &Model,
-        partition: TopicPartition,
-        epoch: LeaderEpoch,
-    ) {
+    fn check_unique(&mut self, ctx: &mut Context<'_>, model: &Model, partition: TopicPartition, epoch: LeaderEpoch) {
         if let Some(other) = self
             .of_epoch
-            .insert((partition, epoch), context.node)
-            .filter(|other| *other != context.node)
+            .insert((partition, epoch), ctx.node)
+            .filter(|other| *other != ctx.node)
         {
-            let (other, node, label) = (context.nodes.named(other), context.name(), model.label(partition));
-            context.bare_violation(Check::G1, "two coordinators in one epoch", || {
+            let (other, node, label) = (ctx.nodes.named(other), ctx.name(), model.label(partition));
+            ctx.bare_violation(Check::G1, "two coordinators in one epoch", || {
                 format!("{other} and {node} both coordinate {label} in epoch {epoch}")
             });
         }
     }
 
-    fn check_state(&self, context: &mut Context<'_>, model: &Model, event: &CoordinatorLoaded) {
+    fn check_state(&self, ctx: &mut Context<'_>, model: &Model, event: &CoordinatorLoaded) {
         if let Some(expected) = self
-            .replay(model, context.node, event)
+            .replay(model, ctx.node, event)
             .filter(|expected| *expected != event.digest)
         {
-            let (node, label, end, digest) = (context.name(), model.label(event.partition), event.end, event.digest);
-            context.bare_violation(Check::G1, "a coordinator loaded a state that differs from its log", || {
+            let (node, label, end, digest) = (ctx.name(), model.label(event.partition), event.end, event.digest);
+            ctx.bare_violation(Check::G1, "a coordinator loaded a state that differs from its log", || {
                 format!("{node} loaded {label} up to offset {end} with digest {digest:016x}, but the log has {expected:016x}")
             });
         }

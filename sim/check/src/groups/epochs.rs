@@ -42,21 +42,14 @@ impl Rule for GroupEpochs {
         }
     }
 
-    fn group_event(
-        &mut self,
-        context: &mut Context<'_>,
-        model: &Model,
-        group: &Group,
-        term: Option<Term>,
-        event: &Event,
-    ) {
+    fn group_event(&mut self, ctx: &mut Context<'_>, model: &Model, group: &Group, term: Option<Term>, event: &Event) {
         use GroupState as S;
         let (Event::GroupChanged(payload), Some(Term { is_newest: true, .. })) = (event, term) else {
             return;
         };
         let (id, members, state, epoch) = (&group.id, &group.members, group_state(payload.state), payload.epoch);
         if payload.members == 0 && matches!(payload.state, S::CompletingRebalance | S::Stable) {
-            violation!(context, group, Check::G2 => "a group without members is not empty",
+            violation!(ctx, group, Check::G2 => "a group without members is not empty",
                 "is {state} in epoch {epoch} without members");
         }
         // A member with a new pattern raises the epoch only once the pattern is resolved.
@@ -66,7 +59,7 @@ impl Rule for GroupEpochs {
             .filter(|before| !is_legal(before, payload) && !awaits_pattern(before))
         {
             let category = "a group's epoch did not change as the protocol requires";
-            violation!(context, group, Check::G2 => category,
+            violation!(ctx, group, Check::G2 => category,
                 "went from {} (epoch {}, members: {}) to {state} (epoch {epoch}, members: {})",
                 group_state(before.state), before.epoch, before.members, payload.members);
         }
@@ -74,24 +67,20 @@ impl Rule for GroupEpochs {
         let is_downgrade =
             payload.state == S::PreparingRebalance && !members.is_classic && group.member_count() > Some(0);
         let may_downgrade = !matches!(policy, MigrationPolicy::Upgrade | MigrationPolicy::Disabled);
-        context.observe(settings::MIGRATION, is_downgrade, may_downgrade, || {
+        ctx.observe(settings::MIGRATION, is_downgrade, may_downgrade, || {
             format!("group {id}")
         });
         let starts_over = payload.state == S::Dead || matches!(members.last_state, None | Some(S::Empty | S::Dead));
-        let (floor, node) = (members.epoch_floor(), context.name());
+        let (floor, node) = (members.epoch_floor(), ctx.name());
         if epoch < floor && !starts_over {
             // A coordinator cannot have lost an epoch that it reported itself.
-            let classification = match members.status.is_some_and(|before| epoch < before.epoch) {
+            let class = match members.status.is_some_and(|before| epoch < before.epoch) {
                 true => Classification::Violation,
-                false => after_state_loss(model, group, members.received.1, context.at),
+                false => after_state_loss(model, group, members.received.1, ctx.at),
             };
-            context.finding(
-                Check::G2,
-                classification,
-                "a group's epoch decreased",
-                &group.notes,
-                || format!("{node} moved group {id} from epoch {floor} back to epoch {epoch}"),
-            );
+            ctx.finding(Check::G2, class, "a group's epoch decreased", &group.notes, || {
+                format!("{node} moved group {id} from epoch {floor} back to epoch {epoch}")
+            });
         }
     }
 }
@@ -124,27 +113,20 @@ type Composition = (u32, SortedSet<MemberId>, SortedSet<TopicPartition>);
 impl Rule for Rebalances {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn group_event(
-        &mut self,
-        context: &mut Context<'_>,
-        model: &Model,
-        group: &Group,
-        term: Option<Term>,
-        event: &Event,
-    ) {
+    fn group_event(&mut self, ctx: &mut Context<'_>, model: &Model, group: &Group, term: Option<Term>, event: &Event) {
         let is_newest = term.is_some_and(|term| term.is_newest);
         match event {
             Event::MemberRemoved(_) if is_newest => {
                 self.settled.remove(&group.index);
             }
             Event::GroupChanged(event) if model.groups.is_healed && group.members.epoch != Some(event.epoch) => {
-                self.count_after_heal(context, model, group);
+                self.count_after_heal(ctx, model, group);
             }
             _ => {}
         }
     }
 
-    fn group_settled(&mut self, context: &mut Context<'_>, _: &Model, group: &Group, at: At, epoch: GroupEpoch) {
+    fn group_settled(&mut self, ctx: &mut Context<'_>, _: &Model, group: &Group, at: At, epoch: GroupEpoch) {
         let members: SortedSet<MemberId> = group.members.certain().map(|(id, _)| id.clone()).collect();
         let partitions = group
             .members
@@ -159,11 +141,11 @@ impl Rule for Rebalances {
             self.settled.insert(group.index, (category, since, first_epoch));
             return;
         }
-        let now = context.at.time;
+        let now = ctx.at.time;
         let needed = (now.since(since) + group.longest_session()).min(Duration::from_nanos(now.0));
         let recovery = Deadline::recovery(Scope::Everyone, Excuses::AnyFault, needed);
-        if context.is_overdue(recovery) && !group.has_never_had_members() {
-            violation!(context, group, Check::L11 => "a group rebalanced without a reason",
+        if ctx.is_overdue(recovery) && !group.has_never_had_members() {
+            violation!(ctx, group, Check::L11 => "a group rebalanced without a reason",
                 "became stable in epoch {epoch} with the same members and partitions as at {since}");
         }
     }
@@ -172,7 +154,7 @@ impl Rule for Rebalances {
 impl Rebalances {
     /// Limits the rebalances after the faults have ended. The limit lets each worker join, leave and have its
     /// partitions moved in two steps.
-    fn count_after_heal(&mut self, context: &mut Context<'_>, model: &Model, group: &Group) {
+    fn count_after_heal(&mut self, ctx: &mut Context<'_>, model: &Model, group: &Group) {
         let workers = model.groups.workers.of_group(&group.id);
         let moves = model
             .groups
@@ -183,7 +165,7 @@ impl Rebalances {
         let count = self.since_heal.entry(group.index).or_default();
         *count += 1;
         if *count == max + 1 {
-            violation!(context, group, Check::L11 => "a group kept rebalancing after the faults ended",
+            violation!(ctx, group, Check::L11 => "a group kept rebalancing after the faults ended",
                 "rebalanced more than {max} times after the faults ended");
         }
     }
@@ -199,45 +181,35 @@ pub(crate) struct OrphanedPartitions {
 impl Rule for OrphanedPartitions {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn group_event(
-        &mut self,
-        context: &mut Context<'_>,
-        model: &Model,
-        group: &Group,
-        term: Option<Term>,
-        event: &Event,
-    ) {
-        self.check_orphaned(context, model);
+    fn group_event(&mut self, ctx: &mut Context<'_>, model: &Model, group: &Group, term: Option<Term>, event: &Event) {
+        self.check_orphaned(ctx, model);
         let is_stable = group.members.in_state(GroupState::Stable).is_some();
         match event {
             _ if !term.is_some_and(|term| term.is_newest) => {}
             Event::MemberRemoved(event) if is_stable && event.cause != RemovalCause::Replaced => {
-                self.orphaned.entry(group.index).or_insert(context.at.time);
+                self.orphaned.entry(group.index).or_insert(ctx.at.time);
             }
             Event::GroupChanged(_) => _ = self.orphaned.remove(&group.index),
             _ => {}
         }
     }
 
-    fn tick(&mut self, context: &mut Context<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
-        self.check_orphaned(context, model);
+    fn tick(&mut self, ctx: &mut Context<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
+        self.check_orphaned(ctx, model);
     }
 
-    fn finish(&mut self, context: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
-        self.check_orphaned(context, model);
+    fn finish(&mut self, ctx: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
+        self.check_orphaned(ctx, model);
     }
 }
 
 impl OrphanedPartitions {
     /// A coordinator starts the rebalance in the same step as the removal, so no fault excuses a delay.
-    fn check_orphaned(&mut self, context: &mut Context<'_>, model: &Model) {
+    fn check_orphaned(&mut self, ctx: &mut Context<'_>, model: &Model) {
         self.orphaned.retain(|index, since| {
-            let (group, is_late) = (
-                &model.groups.list()[*index],
-                context.at.time.since(*since) > slack::TICK,
-            );
+            let (group, is_late) = (&model.groups.list()[*index], ctx.at.time.since(*since) > slack::TICK);
             if is_late {
-                violation!(context, group, Check::G2 => "a member was removed without a rebalance",
+                violation!(ctx, group, Check::G2 => "a member was removed without a rebalance",
                     "lost a member at {since} and did not reassign its partitions");
             }
             !is_late

@@ -24,17 +24,14 @@ pub(crate) struct GroupFencing {
 
 impl GroupFencing {
     #[inline]
-    fn check_topic(&self, context: &mut Context<'_>, model: &Model, group: &Group, event: &OffsetCommitted) {
+    fn check_topic(&self, ctx: &mut Context<'_>, model: &Model, group: &Group, event: &OffsetCommitted) {
         if self.deleted.is_empty() {
             return;
         }
-        let incarnation = context.nodes.incarnation(context.node);
-        if self
-            .deleted
-            .contains(&(context.node, incarnation, event.partition.topic))
-        {
+        let incarnation = ctx.nodes.incarnation(ctx.node);
+        if self.deleted.contains(&(ctx.node, incarnation, event.partition.topic)) {
             let category = "a commit was accepted for a deleted topic";
-            context.violation(Check::G3, category, &group.notes, || {
+            ctx.violation(Check::G3, category, &group.notes, || {
                 format!("{}, whose topic is deleted", accepted(model, event))
             });
         }
@@ -45,38 +42,31 @@ impl Rule for GroupFencing {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn event(&mut self, context: &mut Context<'_>, _: &Model, event: &Event) {
+    fn event(&mut self, ctx: &mut Context<'_>, _: &Model, event: &Event) {
         if let Event::TopicDeleted(payload) = event {
             self.deleted
-                .insert((context.node, context.nodes.incarnation(context.node), payload.topic));
+                .insert((ctx.node, ctx.nodes.incarnation(ctx.node), payload.topic));
         }
     }
 
     #[inline]
     fn offset_committed(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         group: &Group,
         commit: &Commit,
         event: &OffsetCommitted,
     ) {
-        self.check_topic(context, model, group, event);
+        self.check_topic(ctx, model, group, event);
         if commit.is_by_newest_coordinator() && !commit.is_from_current_member {
-            commit_accepted(context, model, group, event);
+            commit_accepted(ctx, model, group, event);
         }
     }
 
-    fn group_event(
-        &mut self,
-        context: &mut Context<'_>,
-        model: &Model,
-        group: &Group,
-        term: Option<Term>,
-        event: &Event,
-    ) {
+    fn group_event(&mut self, ctx: &mut Context<'_>, model: &Model, group: &Group, term: Option<Term>, event: &Event) {
         if let Event::TxnOffsetCommitted(payload) = event {
-            self.check_topic(context, model, group, &payload.commit);
+            self.check_topic(ctx, model, group, &payload.commit);
         }
         // A deposed coordinator cannot get anything committed.
         if !term.is_some_and(|term| term.is_newest) {
@@ -84,32 +74,32 @@ impl Rule for GroupFencing {
         }
         let may_be_downgraded = group.members.may_be_downgraded;
         match event {
-            Event::HeartbeatTaken(payload) => heartbeat_accepted(context, group, payload),
-            Event::HeartbeatRefused(payload) if !may_be_downgraded => heartbeat_rejected(context, group, payload),
+            Event::HeartbeatTaken(payload) => heartbeat_accepted(ctx, group, payload),
+            Event::HeartbeatRefused(payload) if !may_be_downgraded => heartbeat_rejected(ctx, group, payload),
             // Producers from before KIP-447 send no member id.
             Event::TxnOffsetCommitted(payload) if payload.commit.member.is_some() => {
-                commit_accepted(context, model, group, &payload.commit)
+                commit_accepted(ctx, model, group, &payload.commit)
             }
-            Event::CommitRefused(payload) if !may_be_downgraded => commit_rejected(context, group, payload),
+            Event::CommitRefused(payload) if !may_be_downgraded => commit_rejected(ctx, group, payload),
             _ => {}
         }
     }
 
     fn group_response_sent(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         exchange: GroupExchange<'_>,
         response: &Response,
     ) {
-        let member = context.name();
+        let member = ctx.name();
         let (id, generation) = match (exchange.request, response) {
             (Request::JoinGroup(join), Response::JoinGroup(body)) if body.error.is_ok() => {
                 // A leader rejoins because the topics or partitions have changed since it assigned them, so its rejoin
                 // must cause a rebalance.
                 if join.member.is_some() && body.leader == join.member && body.members.is_empty() {
                     let category = "a group's leader rejoined without causing a rebalance";
-                    return violation!(context, member, Check::G2 => category,
+                    return violation!(ctx, member, Check::G2 => category,
                         "stayed in generation {} of group {}", body.generation, join.group);
                 }
                 (&join.group, body.generation)
@@ -123,7 +113,7 @@ impl Rule for GroupFencing {
             && let Some(current) = group.members.generation_since(exchange.server, exchange.ready_at)
             && current != generation
         {
-            violation!(context, group, Check::G3 => "a join or sync was accepted in another generation",
+            violation!(ctx, group, Check::G3 => "a join or sync was accepted in another generation",
                 "accepted {member} in generation {generation} although it is in generation {current}");
         }
     }
@@ -141,7 +131,7 @@ pub(super) fn accepted(model: &Model, event: &OffsetCommitted) -> String {
 
 /// Checks an accepted heartbeat. A consumer-protocol member may still send its previous epoch, if the response with the
 /// new one was lost.
-fn heartbeat_accepted(context: &mut Context<'_>, group: &Group, event: &HeartbeatTaken) {
+fn heartbeat_accepted(ctx: &mut Context<'_>, group: &Group, event: &HeartbeatTaken) {
     let Some(member) = group.members.traced(&event.member) else {
         return;
     };
@@ -155,12 +145,12 @@ fn heartbeat_accepted(context: &mut Context<'_>, group: &Group, event: &Heartbea
         }
         _ => return,
     };
-    let name = group.owners.name(context.nodes, &event.member);
-    violation!(context, group, Check::G3 => "a heartbeat was accepted from a stale member",
+    let name = group.owners.name(ctx.nodes, &event.member);
+    violation!(ctx, group, Check::G3 => "a heartbeat was accepted from a stale member",
         "accepted a heartbeat in epoch {} from {name}, {why}", event.epoch);
 }
 
-fn heartbeat_rejected(context: &mut Context<'_>, group: &Group, event: &HeartbeatRefused) {
+fn heartbeat_rejected(ctx: &mut Context<'_>, group: &Group, event: &HeartbeatRefused) {
     use ErrorCode::{FencedMemberEpoch, IllegalGeneration, UnknownMemberId};
     let Some(member) = group.members.get(&event.member) else {
         return;
@@ -171,14 +161,14 @@ fn heartbeat_rejected(context: &mut Context<'_>, group: &Group, event: &Heartbea
         false => group.members.epoch_of(member) == Some(event.epoch),
     };
     if is_current && matches!(event.error, UnknownMemberId | IllegalGeneration | FencedMemberEpoch) {
-        let name = group.owners.name(context.nodes, &event.member);
+        let name = group.owners.name(ctx.nodes, &event.member);
         let error = describe::error_name(event.error);
-        violation!(context, group, Check::G3 => "a current member's heartbeat was rejected",
+        violation!(ctx, group, Check::G3 => "a current member's heartbeat was rejected",
             "rejected a heartbeat from {name} in epoch {} with {error}", event.epoch);
     }
 }
 
-fn commit_rejected(context: &mut Context<'_>, group: &Group, event: &CommitRefused) {
+fn commit_rejected(ctx: &mut Context<'_>, group: &Group, event: &CommitRefused) {
     use ErrorCode::{IllegalGeneration, RebalanceInProgress, StaleMemberEpoch, UnknownMemberId};
     let members = &group.members;
     let (Some(status), Some(id)) = (members.status, &event.member) else {
@@ -194,18 +184,18 @@ fn commit_rejected(context: &mut Context<'_>, group: &Group, event: &CommitRefus
         }
         _ => return,
     };
-    let (name, error) = (group.owners.name(context.nodes, id), describe::error_name(event.error));
-    violation!(context, group, Check::G3 => category,
+    let (name, error) = (group.owners.name(ctx.nodes, id), describe::error_name(event.error));
+    violation!(ctx, group, Check::G3 => category,
         "({}, epoch {}) rejected a commit from {name} in epoch {} with {error}",
         describe::group_state(status.state), status.epoch, event.epoch);
 }
 
-fn commit_accepted(context: &mut Context<'_>, model: &Model, group: &Group, event: &OffsetCommitted) {
-    let (members, nodes, epoch) = (&group.members, context.nodes, event.epoch);
+fn commit_accepted(ctx: &mut Context<'_>, model: &Model, group: &Group, event: &OffsetCommitted) {
+    let (members, nodes, epoch) = (&group.members, ctx.nodes, event.epoch);
     let Some(id) = &event.member else {
         if members.certain().next().is_some() && group.inherited(model, event).is_none() {
             let category = "a commit without a member id was accepted for a group with members";
-            context.violation(Check::G3, category, &group.notes, || {
+            ctx.violation(Check::G3, category, &group.notes, || {
                 format!("{} without a member id although it has members", accepted(model, event))
             });
         }
@@ -226,13 +216,13 @@ fn commit_accepted(context: &mut Context<'_>, model: &Model, group: &Group, even
                 .is_some_and(|member| member.has_held_since(event.partition, epoch))
     };
     let (received, received_at) = members.received;
-    let (classification, why) = match members
+    let (class, why) = match members
         .traced(id)
         .map(|member| (member.removed, members.epoch_of(member)))
     {
         None if !members.has_ever_had(id) => {
             let category = "a commit was accepted from a non-member";
-            return context.violation(Check::G3, category, &group.notes, || {
+            return ctx.violation(Check::G3, category, &group.notes, || {
                 format!("{}, which never was a member", from())
             });
         }
@@ -240,7 +230,7 @@ fn commit_accepted(context: &mut Context<'_>, model: &Model, group: &Group, even
         // received was. This applies only to classic groups: in the consumer protocol, which stays in effect if a
         // downgrade is lost, each member has its own epoch.
         None if members.is_classic && members.downgraded_in < Some(received) && epoch < received => (
-            after_state_loss(model, group, received_at, context.at),
+            after_state_loss(model, group, received_at, ctx.at),
             format!("although a member had received generation {received}"),
         ),
         Some((Some(cause), _)) => (
@@ -253,13 +243,8 @@ fn commit_accepted(context: &mut Context<'_>, model: &Model, group: &Group, even
         _ => return,
     };
     // All partitions of one request are traced in the same step, so the step identifies the request.
-    let (category, request) = ("a commit was accepted from a stale member", Count::id(context.at.step));
-    context.counted_finding(
-        Check::StaleOwnerCommit,
-        classification,
-        category,
-        &group.notes,
-        request,
-        || format!("{}, {why}", from()),
-    );
+    let (category, request) = ("a commit was accepted from a stale member", Count::id(ctx.at.step));
+    ctx.counted_finding(Check::StaleOwnerCommit, class, category, &group.notes, request, || {
+        format!("{}, {why}", from())
+    });
 }

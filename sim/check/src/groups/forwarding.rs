@@ -25,15 +25,15 @@ impl Rule for Forwarding {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
     #[inline]
-    fn process_begun(&mut self, context: &mut Context<'_>, model: &Model, group: &Group, processing: &Processing) {
+    fn process_begun(&mut self, ctx: &mut Context<'_>, model: &Model, group: &Group, processing: &Processing) {
         if let Some(copy) = processing.uid.and_then(|uid| model.groups.copies.get(uid))
-            && let Some(due) = copy.hop.not_before.filter(|due| context.at.time < *due)
-            && !only_watches(model, context.node, group, copy)
+            && let Some(due) = copy.hop.not_before.filter(|due| ctx.at.time < *due)
+            && !only_watches(model, ctx.node, group, copy)
         {
-            let (node, attempt, now) = (context.name(), processing.attempt, context.at.time);
+            let (node, attempt, now) = (ctx.name(), processing.attempt, ctx.at.time);
             let category = "a record was retried before its back-off had elapsed";
             report(
-                context,
+                ctx,
                 model,
                 copy,
                 (Check::EarlyRetry, Classification::Violation, category),
@@ -48,26 +48,26 @@ impl Rule for Forwarding {
     }
 
     #[inline]
-    fn entry(&mut self, context: &mut Context<'_>, model: &Model, entry: &Entry) {
+    fn entry(&mut self, ctx: &mut Context<'_>, model: &Model, entry: &Entry) {
         if let What::SendsOk(ok) = &entry.what
             && !model.groups.copies.is_empty()
         {
             for copy in ok.uids.iter().filter_map(|uid| model.groups.copies.get(*uid)) {
-                check_acked(context, model, copy);
+                check_acked(ctx, model, copy);
             }
         }
     }
 
-    fn finish(&mut self, context: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
+    fn finish(&mut self, ctx: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
         let (sends, copies) = (&model.sends, &model.groups.copies);
         let mut stored: Vec<&RecordCopy> = copies.all().filter(|copy| model.has_taken_effect(copy.uid)).collect();
         sort_by_key(&mut stored, |copy| copy.at);
         let mut attempts = BTreeMap::new();
         for copy in stored {
-            let context = &mut context.earlier(copy.at);
+            let ctx = &mut ctx.earlier(copy.at);
             if let Some(flaw) = flaw(model, copy) {
                 report(
-                    context,
+                    ctx,
                     model,
                     copy,
                     (
@@ -81,7 +81,7 @@ impl Rule for Forwarding {
             // After data loss, another record may be read from the same offset, so the origin is part of the key.
             if let Some(first) = attempts.insert((copy.group, copy.hop.from, copy.hop.origin, copy.hop.attempts), copy)
             {
-                report_duplicate(context, model, first, copy);
+                report_duplicate(ctx, model, first, copy);
             }
         }
         let topics: Vec<&str> = model.groups.workers.all.iter().flat_map(copy_topics).collect();
@@ -91,7 +91,7 @@ impl Rule for Forwarding {
         {
             let category = "a record in a retry or dead-letter topic is not a copy";
             let count = Count::record(send.uid);
-            context.earlier(send.invoked).counted_finding(
+            ctx.earlier(send.invoked).counted_finding(
                 Check::Provenance,
                 Classification::Violation,
                 category,
@@ -124,7 +124,7 @@ fn source_flags(group: &Group, copy: &RecordCopy) -> Flags {
 }
 
 /// Checks that a copy is acknowledged before its source's offset is committed.
-fn check_acked(context: &mut Context<'_>, model: &Model, copy: &RecordCopy) {
+fn check_acked(ctx: &mut Context<'_>, model: &Model, copy: &RecordCopy) {
     let group = copy.group.map(|group| &model.groups.list()[group]);
     let Some(group) = group.filter(|group| source_flags(group, copy).has(Flags::COMMITTED_EARLY)) else {
         return;
@@ -140,32 +140,26 @@ fn check_acked(context: &mut Context<'_>, model: &Model, copy: &RecordCopy) {
     {
         Some(Clause::RecreatedTopic)
     } else {
-        early_commit_clause(model.groups.workers.of(context.node), is_retry)
+        early_commit_clause(model.groups.workers.of(ctx.node), is_retry)
     };
-    let classification = clause.map_or(Classification::Violation, Classification::from);
-    let at = context.at;
-    let sender = context.name();
+    let class = clause.map_or(Classification::Violation, Classification::from);
+    let at = ctx.at;
+    let sender = ctx.name();
     let category = "an offset was committed before the record's copy was acknowledged";
-    report(
-        context,
-        model,
-        copy,
-        (Check::HopBeforeCommit, classification, category),
-        || {
-            Evidence::from(format!(
-                "group {} committed past that offset before the copy was acknowledged",
-                group.id
-            ))
-            .and(group.offsets.line(model, copy.hop.from.0, at))
-            .because(at, format!("{sender} received the ack for uid {}", copy.uid.0))
-        },
-    );
+    report(ctx, model, copy, (Check::HopBeforeCommit, class, category), || {
+        Evidence::from(format!(
+            "group {} committed past that offset before the copy was acknowledged",
+            group.id
+        ))
+        .and(group.offsets.line(model, copy.hop.from.0, at))
+        .because(at, format!("{sender} received the ack for uid {}", copy.uid.0))
+    });
 }
 
-fn report_duplicate(context: &mut Context<'_>, model: &Model, first: &RecordCopy, copy: &RecordCopy) {
+fn report_duplicate(ctx: &mut Context<'_>, model: &Model, first: &RecordCopy, copy: &RecordCopy) {
     let group = copy.group.map(|group| &model.groups.list()[group]);
     let attempts = model.transaction_of(first.uid).zip(model.transaction_of(copy.uid));
-    let classification = if let Some((group, (one, other))) = group.zip(attempts) {
+    let class = if let Some((group, (one, other))) = group.zip(attempts) {
         model.classify_input(group.index, copy.hop.from.0, copy.hop.from.1, &[one, other])
     } else if first.by != copy.by || group.is_none_or(|group| source_flags(group, copy).has(Flags::REPROCESSED)) {
         Clause::Rebalance.into()
@@ -178,12 +172,12 @@ fn report_duplicate(context: &mut Context<'_>, model: &Model, first: &RecordCopy
     } else {
         Clause::ForwardUnacknowledged.into()
     };
-    let nodes = context.nodes;
+    let nodes = ctx.nodes;
     report(
-        context,
+        ctx,
         model,
         copy,
-        (Check::DuplicateHop, classification, "one attempt was forwarded twice"),
+        (Check::DuplicateHop, class, "one attempt was forwarded twice"),
         || Evidence::from(format!("uid {} is a copy of the same attempt", first.uid.0)).and([first.line(nodes)]),
     );
 }
@@ -240,28 +234,21 @@ fn flaw(model: &Model, copy: &RecordCopy) -> Option<String> {
 
 /// Reports a finding about a copy, counted against the original record.
 fn report(
-    context: &mut Context<'_>,
+    ctx: &mut Context<'_>,
     model: &Model,
     copy: &RecordCopy,
-    (check, classification, category): (Check, Classification, &str),
+    (check, class, category): (Check, Classification, &str),
     evidence: impl FnOnce() -> Evidence,
 ) {
-    let (nodes, none, (from, offset)) = (context.nodes, Notes::default(), copy.hop.from);
+    let (nodes, none, (from, offset)) = (ctx.nodes, Notes::default(), copy.hop.from);
     let notes = copy.group.map_or(&none, |group| &model.groups.list()[group].notes);
-    context.counted_finding(
-        check,
-        classification,
-        category,
-        notes,
-        Count::record(copy.hop.origin),
-        || {
-            let mut evidence = evidence();
-            let (uid, origin, label) = (copy.uid.0, copy.hop.origin.0, model.label(from));
-            evidence.text = format!(
-                "uid {uid}, a copy of uid {origin} from offset {offset} of {label}: {}",
-                evidence.text
-            );
-            evidence.on(from).and([copy.line(nodes)])
-        },
-    );
+    ctx.counted_finding(check, class, category, notes, Count::record(copy.hop.origin), || {
+        let mut evidence = evidence();
+        let (uid, origin, label) = (copy.uid.0, copy.hop.origin.0, model.label(from));
+        evidence.text = format!(
+            "uid {uid}, a copy of uid {origin} from offset {offset} of {label}: {}",
+            evidence.text
+        );
+        evidence.on(from).and([copy.line(nodes)])
+    });
 }

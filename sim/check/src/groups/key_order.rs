@@ -41,7 +41,7 @@ struct Latest {
 impl Rule for KeyOrder {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn process_ended(&mut self, context: &mut Context<'_>, model: &Model, group: &Group, ended: &ProcessEnded) {
+    fn process_ended(&mut self, ctx: &mut Context<'_>, model: &Model, group: &Group, ended: &ProcessEnded) {
         let (processing, sends, copies) = (&ended.processing, &model.sends, &model.groups.copies);
         let (Some(uid), ProcessOutcome::Processed) = (processing.uid, ended.outcome) else {
             return;
@@ -66,9 +66,9 @@ impl Rule for KeyOrder {
             send: index,
             uid: send.uid,
             program: send.program,
-            by: context.node,
+            by: ctx.node,
             position_epoch,
-            at: context.at,
+            at: ctx.at,
         };
         let key = self.indexes.index(&(group.index, send.topic, sends.keys.get(index)));
         let Some(latest) = self.latest.get_mut(key) else {
@@ -94,15 +94,15 @@ impl Rule for KeyOrder {
         // Whether a background rejoin moved the position back while the program was still working through its poll,
         // before the later record was processed.
         let has_rejoined_meanwhile = || {
-            let (workers, progress) = (model.groups.workers.of(context.node), group.work.of(partition));
+            let (workers, progress) = (model.groups.workers.of(ctx.node), group.work.of(partition));
             workers.is_some_and(|workers| Behaviour::RejoinsInBackground.applies_to(workers.consumer.trial_client))
                 && progress.is_some_and(|progress| progress.was_polled_twice(this.by, offset))
         };
-        let is_resized = |log| model.partition_counts(log, context.at.time).len() > 1;
-        let classification = match model
+        let is_resized = |log| model.partition_counts(log, ctx.at.time).len() > 1;
+        let class = match model
             .groups
             .workers
-            .of(context.node)
+            .of(ctx.node)
             .map(|workers| (&workers.program, workers.commit))
         {
             _ if latest.partition != partition
@@ -113,7 +113,7 @@ impl Rule for KeyOrder {
             _ if latest.partition != partition => Clause::PartitionsAdded.into(),
             Some((WorkerProgram::RetryTopic { .. }, _)) => Clause::RetryTopic.into(),
             Some((_, CommitMode::AsyncPool { .. })) => Clause::WorkerPool.into(),
-            _ if latest.by != context.node || has_rejoined_meanwhile() => Clause::Rebalance.into(),
+            _ if latest.by != ctx.node || has_rejoined_meanwhile() => Clause::Rebalance.into(),
             _ if group
                 .work
                 .of(partition)
@@ -124,11 +124,11 @@ impl Rule for KeyOrder {
             _ => after_record_loss(model, partition, latest.offset, Some(latest.uid)),
         };
         let late = self.late.entry(group.id.clone()).or_default();
-        late.insert(original, cause_of(&classification));
-        let (nodes, category) = (context.nodes, "records of one key were processed out of order");
-        context.counted_finding(
+        late.insert(original, cause_of(&class));
+        let (nodes, category) = (ctx.nodes, "records of one key were processed out of order");
+        ctx.counted_finding(
             Check::RetryKeyOrder,
-            classification,
+            class,
             category,
             &group.notes,
             Count::record(original),
@@ -153,8 +153,8 @@ impl Rule for KeyOrder {
     }
 }
 
-fn cause_of(classification: &Classification) -> Cause {
-    match classification {
+fn cause_of(class: &Classification) -> Cause {
+    match class {
         Classification::Allowed(Clause::PartitionsAdded, _) => Cause::PartitionsAdded,
         Classification::Allowed(Clause::RetryTopic, _) => Cause::RetryTopic,
         Classification::Allowed(Clause::WorkerPool, _) => Cause::WorkerPool,

@@ -214,17 +214,17 @@ impl Rule for IdleGroups {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
     #[inline]
-    fn before_entry(&mut self, context: &mut Context<'_>, _: &Model, entry: &Entry) {
+    fn before_entry(&mut self, ctx: &mut Context<'_>, _: &Model, entry: &Entry) {
         match &entry.what {
-            What::Environment(Environment::Started) if context.nodes.down_since(context.node).is_none() => {}
+            What::Environment(Environment::Started) if ctx.nodes.down_since(ctx.node).is_none() => {}
             What::Environment(Environment::Ended | Environment::Healed | Environment::Disk(_)) => {}
-            What::Environment(_) => self.quiet_since = context.at,
+            What::Environment(_) => self.quiet_since = ctx.at,
             _ => {}
         }
     }
 
-    fn finish(&mut self, context: &mut Context<'_>, model: &Model, end: &Finish<'_>) {
-        let (nodes, until) = (context.nodes, context.ago(slack::RECOVERY));
+    fn finish(&mut self, ctx: &mut Context<'_>, model: &Model, end: &Finish<'_>) {
+        let (nodes, until) = (ctx.nodes, ctx.ago(slack::RECOVERY));
         for group in model
             .groups
             .list()
@@ -240,7 +240,7 @@ impl Rule for IdleGroups {
             let Some((_, partition, owner)) = missed.first().filter(|_| end.cut_off.is_none()) else {
                 continue;
             };
-            context.violation(Check::IdleGroup, IDLE, &group.notes, || {
+            ctx.violation(Check::IdleGroup, IDLE, &group.notes, || {
                 let records = Unit::Records.show(missed.iter().map(|(count, ..)| count).sum());
                 let (id, name, label, since) = (&group.id, nodes.named(owner.node), &partition.label, owner.since.time);
                 let text = format!("group {id} received none of the {records} written to its partitions, although {name} has owned {label} since {since}");

@@ -30,25 +30,18 @@ pub(crate) struct FetchedOffsets;
 impl Rule for FetchedOffsets {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn group_event(
-        &mut self,
-        context: &mut Context<'_>,
-        model: &Model,
-        group: &Group,
-        term: Option<Term>,
-        event: &Event,
-    ) {
+    fn group_event(&mut self, ctx: &mut Context<'_>, model: &Model, group: &Group, term: Option<Term>, event: &Event) {
         let Event::OffsetsFetched(OffsetsFetched { partitions, .. }) = event else {
             return;
         };
-        let (node, id, at) = (context.name(), &group.id, context.at);
+        let (node, id, at) = (ctx.name(), &group.id, ctx.at);
         if let Some((log, leading)) = group
             .log(model)
-            .and_then(|log| log.led_by(context.node, at.time, context.nodes))
+            .and_then(|log| log.led_by(ctx.node, at.time, ctx.nodes))
             && log.high_watermark < leading.start
         {
             let category = "a coordinator responded before what it had loaded was replicated";
-            context.violation(Check::LostCommittedOffset, category, &group.notes, || {
+            ctx.violation(Check::LostCommittedOffset, category, &group.notes, || {
                 let (loaded, replicated) = (leading.start, log.high_watermark);
                 format!(
                     "{node} loaded the log of group {id} up to offset {loaded}, but its high watermark is {replicated}"
@@ -56,7 +49,7 @@ impl Rule for FetchedOffsets {
             });
         }
         for &(partition, offset) in partitions {
-            let Some(valid) = valid_offsets(context, model, group, term, partition) else {
+            let Some(valid) = valid_offsets(ctx, model, group, term, partition) else {
                 continue;
             };
             let category = match offset {
@@ -69,7 +62,7 @@ impl Rule for FetchedOffsets {
                 }
                 _ => continue,
             };
-            context.violation(Check::LostCommittedOffset, category, &group.notes, || {
+            ctx.violation(Check::LostCommittedOffset, category, &group.notes, || {
                 let (returned, label) = (show_offset(offset), model.label(partition));
                 let why = match valid.contains(&offset) {
                     true => "that commit is not replicated yet".to_owned(),
@@ -87,7 +80,7 @@ impl Rule for FetchedOffsets {
 /// The offsets that a coordinator may return now: the newest in its own log, then any that were replaced only recently,
 /// since a response may wait for replication. `None` if they are unknown.
 pub(super) fn valid_offsets(
-    context: &Context<'_>,
+    ctx: &Context<'_>,
     model: &Model,
     group: &Group,
     term: Option<Term>,
@@ -106,7 +99,7 @@ pub(super) fn valid_offsets(
             }
         }
         valid.push(commit.offset);
-        if context.at.time.since(commit.at.time) > slack::RECOVERY && !may_be_ignored(context, model, term, commit) {
+        if ctx.at.time.since(commit.at.time) > slack::RECOVERY && !may_be_ignored(ctx, model, term, commit) {
             return Some(valid);
         }
     }
@@ -116,12 +109,12 @@ pub(super) fn valid_offsets(
 
 /// Whether a commit may have timed out at this coordinator. Kafka 3.9 ignores such a commit until the coordinator
 /// reloads.
-fn may_be_ignored(context: &Context<'_>, model: &Model, term: Term, commit: &OffsetCommit) -> bool {
+fn may_be_ignored(ctx: &Context<'_>, model: &Model, term: Term, commit: &OffsetCommit) -> bool {
     if Change::TimedOutCommitsApplied.applies(&model.config) || commit.term != term.number || commit.offset.is_none() {
         return false;
     }
-    let until = commit.replicated_at(model).unwrap_or(context.at);
-    let waited = context.nodes.clocks.elapsed(term.node, commit.at.time, until.time);
+    let until = commit.replicated_at(model).unwrap_or(ctx.at);
+    let waited = ctx.nodes.clocks.elapsed(term.node, commit.at.time, until.time);
     // Timers are rounded to milliseconds.
     waited + millis(1) >= millis(model.config.offsets_commit_timeout_ms)
 }
@@ -150,11 +143,11 @@ impl CommittedOffsets {
 impl Rule for CommittedOffsets {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn control_request_read(&mut self, context: &mut Context<'_>, model: &Model, exchange: &Exchange) {
+    fn control_request_read(&mut self, ctx: &mut Context<'_>, model: &Model, exchange: &Exchange) {
         if let Some(Request::OffsetCommit(commit)) = exchange.request()
-            && model.wire.applied.is_behind(context, exchange.link.server)
+            && model.wire.applied.is_behind(ctx, exchange.link.server)
         {
-            let premature = self.premature.entry(context.node).or_default();
+            let premature = self.premature.entry(ctx.node).or_default();
             for (partition, committed) in &commit.partitions {
                 let sent = premature.entry((*partition, committed.offset)).or_default();
                 *sent = exchange.sent.max(*sent);
@@ -162,11 +155,11 @@ impl Rule for CommittedOffsets {
         }
     }
 
-    fn control_response_received(&mut self, context: &mut Context<'_>, _: &Model, exchange: &Exchange, _: &Response) {
+    fn control_response_received(&mut self, ctx: &mut Context<'_>, _: &Model, exchange: &Exchange, _: &Response) {
         let Some(Request::OffsetCommit(commit)) = exchange.request() else {
             return;
         };
-        let Some(premature) = self.premature.get_mut(&context.node) else {
+        let Some(premature) = self.premature.get_mut(&ctx.node) else {
             return;
         };
         for (partition, committed) in &commit.partitions {
@@ -180,38 +173,38 @@ impl Rule for CommittedOffsets {
     #[inline]
     fn offset_committed(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         group: &Group,
         _: &Commit,
         event: &OffsetCommitted,
     ) {
-        check_requested(context, model, group, event);
+        check_requested(ctx, model, group, event);
     }
 
-    fn group_event(&mut self, context: &mut Context<'_>, model: &Model, group: &Group, _: Option<Term>, event: &Event) {
+    fn group_event(&mut self, ctx: &mut Context<'_>, model: &Model, group: &Group, _: Option<Term>, event: &Event) {
         if let Event::TxnOffsetCommitted(payload) = event {
-            check_requested(context, model, group, &payload.commit);
+            check_requested(ctx, model, group, &payload.commit);
         }
     }
 
-    fn commit_ended(&mut self, context: &mut Context<'_>, model: &Model, group: &Group, commit: &CommitEnded) {
+    fn commit_ended(&mut self, ctx: &mut Context<'_>, model: &Model, group: &Group, commit: &CommitEnded) {
         for &(partition, offset) in &commit.offsets {
             // An error for a deleted topic does not prevent the offsets of other topics from being stored.
             let must_be_stored = commit.error.is_ok()
                 || commit.error == ErrorCode::UnknownTopicOrPartition
                     && model.find(partition).is_some()
-                    && !self.is_premature(context.node, partition, offset)
-                    && !model.may_be_confused(partition, context.ago(slack::RECOVERY));
+                    && !self.is_premature(ctx.node, partition, offset)
+                    && !model.may_be_confused(partition, ctx.ago(slack::RECOVERY));
             if must_be_stored
                 && !model
                     .namesakes(partition)
                     .any(|of| is_replicated(model, group, of, offset))
             {
-                let node = context.name();
-                let at = context.at;
+                let node = ctx.name();
+                let at = ctx.at;
                 let category = "a commit was acknowledged before it was replicated";
-                context.violation(Check::LostCommittedOffset, category, &group.notes, || {
+                ctx.violation(Check::LostCommittedOffset, category, &group.notes, || {
                     let (id, label) = (&group.id, model.label(partition));
                     let text = format!(
                         "{node} of group {id} completed its commit of offset {offset} of {label}, which is not replicated in the offsets topic"
@@ -223,11 +216,11 @@ impl Rule for CommittedOffsets {
     }
 }
 
-fn check_requested(context: &mut Context<'_>, model: &Model, group: &Group, event: &OffsetCommitted) {
+fn check_requested(ctx: &mut Context<'_>, model: &Model, group: &Group, event: &OffsetCommitted) {
     let may_be_requested = |partition| group.offsets.may_be_requested(partition, event.offset);
     if !model.groups.is_reset(event) && !model.namesakes(event.partition).any(may_be_requested) {
         let category = "an offset was stored that nobody had committed";
-        context.violation(Check::G3, category, &group.notes, || {
+        ctx.violation(Check::G3, category, &group.notes, || {
             format!("{}, which no consumer had requested", fencing::accepted(model, event))
         });
     }
@@ -240,15 +233,8 @@ pub(crate) struct OffsetExpiry;
 impl Rule for OffsetExpiry {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn group_event(
-        &mut self,
-        context: &mut Context<'_>,
-        model: &Model,
-        group: &Group,
-        term: Option<Term>,
-        event: &Event,
-    ) {
-        let at = context.at;
+    fn group_event(&mut self, ctx: &mut Context<'_>, model: &Model, group: &Group, term: Option<Term>, event: &Event) {
+        let at = ctx.at;
         let evidence = |partition, why: &str| {
             let text = format!(
                 "group {} lost its committed offset of {} {why}",
@@ -263,7 +249,7 @@ impl Rule for OffsetExpiry {
             Event::OffsetExpired(event) => event.partition,
             Event::OffsetDeleted(event) if !event.is_requested && !model.is_deleted(event.partition) => {
                 let category = "an offset was deleted although its topic exists";
-                return context.violation(Check::G5, category, &group.notes, || {
+                return ctx.violation(Check::G5, category, &group.notes, || {
                     evidence(event.partition, "although the topic exists")
                 });
             }
@@ -271,7 +257,7 @@ impl Rule for OffsetExpiry {
         };
         let mut commits = group.offsets.of(partition).rev();
         let commit = commits.find(|commit| {
-            commit.is_on(model, context.node) && !term.is_some_and(|term| may_be_ignored(context, model, term, commit))
+            commit.is_on(model, ctx.node) && !term.is_some_and(|term| may_be_ignored(ctx, model, term, commit))
         });
         // The consumer protocol measures retention from each commit, the classic protocol from when the group became
         // empty.
@@ -283,34 +269,25 @@ impl Rule for OffsetExpiry {
             .into_iter()
             .flat_map(|log| &log.replicas)
             .map(|replica| replica.node);
-        let clocks = context
-            .nodes
-            .clocks
-            .error(replicas, used.unwrap_or_default().time, at.time);
+        let clocks = ctx.nodes.clocks.error(replicas, used.unwrap_or_default().time, at.time);
         let tolerance = slack::TICK + Duration::from_millis(clocks.spread().cast_unsigned());
         let retention = retention(model);
         if let Some(used) = used.filter(|used| at.time.since(used.time) + tolerance < retention) {
             // If the newest commit was lost, the expired one was an older commit.
-            let classification = after_state_loss(model, group, used, at);
-            context.finding(
-                Check::G5,
-                classification,
-                "an offset expired too early",
-                &group.notes,
-                || {
-                    let (age, retention) = (show_seconds(at.time.since(used.time)), show_duration(retention));
-                    evidence(
-                        partition,
-                        &format!("{age} after its last use, but the retention is {retention}"),
-                    )
-                },
-            );
+            let class = after_state_loss(model, group, used, at);
+            ctx.finding(Check::G5, class, "an offset expired too early", &group.notes, || {
+                let (age, retention) = (show_seconds(at.time.since(used.time)), show_duration(retention));
+                evidence(
+                    partition,
+                    &format!("{age} after its last use, but the retention is {retention}"),
+                )
+            });
         } else if term.is_none_or(|term| term.is_newest)
-            && (group.owners.live(context.nodes, partition).last())
+            && (group.owners.live(ctx.nodes, partition).last())
                 .is_some_and(|owner| !group.members.was_removed(&owner.member))
         {
             let category = "an offset expired while it was in use";
-            context.violation(Check::G5, category, &group.notes, || {
+            ctx.violation(Check::G5, category, &group.notes, || {
                 evidence(partition, "while a member owned the partition")
             });
         }
@@ -333,20 +310,20 @@ impl Rule for DeletedTopicOffsets {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, ctx: &mut Context<'_>, model: &Model, event: &Event) {
         let Event::TopicDeleted(payload) = event else { return };
         let coordinators = &model.groups.coordinators;
         for group in model.groups.list() {
-            let Some(term) = coordinators.term(context, coordinators.partition_of(&group.id)) else {
+            let Some(term) = coordinators.term(ctx, coordinators.partition_of(&group.id)) else {
                 continue;
             };
             for partition in group.offsets.partitions() {
                 let newest = group
                     .offsets
                     .of(partition)
-                    .rfind(|commit| !may_be_ignored(context, model, term, commit));
+                    .rfind(|commit| !may_be_ignored(ctx, model, term, commit));
                 if partition.topic == payload.topic && newest.is_some_and(|commit| commit.is_on(model, term.node)) {
-                    self.pending.insert((group.index, partition), (context.at, term.node));
+                    self.pending.insert((group.index, partition), (ctx.at, term.node));
                 }
             }
         }
@@ -355,7 +332,7 @@ impl Rule for DeletedTopicOffsets {
     #[inline]
     fn offset_committed(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         group: &Group,
         _: &Commit,
@@ -363,7 +340,7 @@ impl Rule for DeletedTopicOffsets {
     ) {
         // Carrying an offset over to a recreated topic also deletes the old one.
         if group.inherited(model, event).is_some() {
-            self.tick(context, model, &[], &[]);
+            self.tick(ctx, model, &[], &[]);
         }
     }
 
@@ -373,18 +350,18 @@ impl Rule for DeletedTopicOffsets {
         }
     }
 
-    fn tick(&mut self, context: &mut Context<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
+    fn tick(&mut self, ctx: &mut Context<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
         for ((group, partition), (learned, node)) in core::mem::take(&mut self.pending) {
             let group = &model.groups.list()[group];
             let could_append = |log: &Partition| {
-                let leader = log.led_by(node, learned.time, context.nodes);
+                let leader = log.led_by(node, learned.time, ctx.nodes);
                 leader.is_some_and(|(_, leading)| {
                     leading.isr_since < learned.time && leading.isr.len() >= log.effective_min_isr()
                 })
             };
             if group.log(model).is_some_and(could_append) {
-                let (node, id, label) = (context.nodes.named(node), &group.id, model.label(partition));
-                context.violation(
+                let (node, id, label) = (ctx.nodes.named(node), &group.id, model.label(partition));
+                ctx.violation(
                     Check::G5,
                     "a coordinator kept an offset of a deleted topic",
                     &group.notes,

@@ -60,11 +60,11 @@ impl Rule for Ownership {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
     #[inline]
-    fn entry(&mut self, context: &mut Context<'_>, _: &Model, entry: &Entry) {
+    fn entry(&mut self, ctx: &mut Context<'_>, _: &Model, entry: &Entry) {
         if matches!(entry.what, What::Environment(Environment::Started)) {
             for ((node, _), stale) in self.stale.iter_mut() {
-                if *node == context.node {
-                    stale.until.get_or_insert(context.at.time);
+                if *node == ctx.node {
+                    stale.until.get_or_insert(ctx.at.time);
                 }
             }
         }
@@ -72,7 +72,7 @@ impl Rule for Ownership {
 
     fn group_response_received(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         request: &Request,
         response: &Response,
@@ -81,65 +81,57 @@ impl Rule for Ownership {
             && join.instance.is_some()
             && body.error.is_ok()
         {
-            self.static_joins.insert(context.node, body.generation);
+            self.static_joins.insert(ctx.node, body.generation);
         }
         if let Response::ConsumerGroupHeartbeat(body) = response
             && let Some(assignment) = &body.assignment
         {
-            let (node, group) = (context.node, model.groups.of_member(context.node));
+            let (node, group) = (ctx.node, model.groups.of_member(ctx.node));
             let before = self.offered.insert(node, assignment.clone()).into_iter().flatten();
             let withdrawn = before.filter(|partition| !assignment.contains(partition));
-            let untaken = withdrawn.filter(|of| !group.is_some_and(|group| group.owns(context.nodes, node, *of)));
+            let untaken = withdrawn.filter(|of| !group.is_some_and(|group| group.owns(ctx.nodes, node, *of)));
             self.withdrawn.extend(untaken.map(|partition| (node, partition)));
         }
     }
 
-    fn group_request_sent(&mut self, context: &mut Context<'_>, _: &Model, request: &Request) {
+    fn group_request_sent(&mut self, ctx: &mut Context<'_>, _: &Model, request: &Request) {
         if let Request::ConsumerGroupHeartbeat(heartbeat) = request
             && let Some(owned) = heartbeat
                 .owned
                 .as_ref()
                 .filter(|_| heartbeat.member_epoch > GroupEpoch::ZERO)
         {
-            let withdrawn = self.withdrawn.iter().filter(|(node, _)| *node == context.node);
-            let offered = self.offered.get(&context.node).into_iter().flatten();
+            let withdrawn = self.withdrawn.iter().filter(|(node, _)| *node == ctx.node);
+            let offered = self.offered.get(&ctx.node).into_iter().flatten();
             let offered = offered.chain(withdrawn.map(|(_, partition)| partition));
             let left_out = offered.filter(|partition| !owned.contains(partition));
-            self.unreported
-                .extend(left_out.map(|partition| (context.node, *partition)));
+            self.unreported.extend(left_out.map(|partition| (ctx.node, *partition)));
         }
     }
 
-    fn group_event(
-        &mut self,
-        context: &mut Context<'_>,
-        model: &Model,
-        group: &Group,
-        term: Option<Term>,
-        event: &Event,
-    ) {
+    fn group_event(&mut self, ctx: &mut Context<'_>, model: &Model, group: &Group, term: Option<Term>, event: &Event) {
         match event {
             Event::PartitionsAssigned(payload) => {
                 for partition in &payload.partitions {
-                    self.assigned(context, model, group, payload, *partition);
+                    self.assigned(ctx, model, group, payload, *partition);
                 }
             }
             Event::PartitionsRevoked(PartitionsRevoked { partitions, .. })
             | Event::PartitionsLost(PartitionsLost { partitions, .. }) => {
                 for partition in partitions {
-                    self.unreported.remove(&(context.node, *partition));
-                    self.withdrawn.remove(&(context.node, *partition));
+                    self.unreported.remove(&(ctx.node, *partition));
+                    self.withdrawn.remove(&(ctx.node, *partition));
                     if matches!(event, Event::PartitionsRevoked(_)) {
-                        self.revoked(context, group, *partition);
+                        self.revoked(ctx, group, *partition);
                     }
-                    if let Some(stale) = self.stale.get_mut(&(context.node, *partition)) {
-                        stale.until.get_or_insert(context.at.time);
+                    if let Some(stale) = self.stale.get_mut(&(ctx.node, *partition)) {
+                        stale.until.get_or_insert(ctx.at.time);
                     }
                 }
             }
             Event::TxnOffsetCommitted(payload) if term.is_some_and(|term| term.is_newest) => {
                 let committer = payload.commit.member.as_ref().and_then(|id| group.owners.node_of(id));
-                self.commit_accepted(context, model, group, committer, &payload.commit);
+                self.commit_accepted(ctx, model, group, committer, &payload.commit);
             }
             _ => {}
         }
@@ -148,30 +140,30 @@ impl Rule for Ownership {
     #[inline]
     fn offset_committed(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         group: &Group,
         commit: &Commit,
         event: &OffsetCommitted,
     ) {
         if commit.is_by_newest_coordinator() {
-            self.commit_accepted(context, model, group, commit.node, event);
+            self.commit_accepted(ctx, model, group, commit.node, event);
         }
     }
 
-    fn polled(&mut self, context: &mut Context<'_>, model: &Model, records: &[PolledRecord], _: &Poll) {
+    fn polled(&mut self, ctx: &mut Context<'_>, model: &Model, records: &[PolledRecord], _: &Poll) {
         // Programs other than Trial's workers may leave their group and keep reading.
-        let Some(workers) = model.groups.workers.of(context.node) else {
+        let Some(workers) = model.groups.workers.of(ctx.node) else {
             return;
         };
-        let (group, partition) = (model.groups.of_member(context.node), records[0].partition);
-        if !group.is_some_and(|group| group.owns(context.nodes, context.node, partition)) {
-            let node = context.name();
+        let (group, partition) = (model.groups.of_member(ctx.node), records[0].partition);
+        if !group.is_some_and(|group| group.owns(ctx.nodes, ctx.node, partition)) {
+            let node = ctx.name();
             let none = Notes::default();
             let category = "a member consumed a partition that it does not own";
             let notes = group.map_or(&none, |group| &group.notes);
             let count = Count::id(digest_of(&partition));
-            context.counted_finding(
+            ctx.counted_finding(
                 Check::OverlappingOwners,
                 Classification::Violation,
                 category,
@@ -193,13 +185,13 @@ impl Rule for Ownership {
 impl Ownership {
     fn assigned(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         group: &Group,
         event: &PartitionsAssigned,
         partition: TopicPartition,
     ) {
-        let (id, members, node, nodes) = (&group.id, &group.members, context.node, context.nodes);
+        let (id, members, node, nodes) = (&group.id, &group.members, ctx.node, ctx.nodes);
         let evidence = |rest: String| {
             let (node, label) = (nodes.named(node), model.label(partition));
             Evidence::from(format!("{node} took ownership of {label} in group {id}{rest}")).on(partition)
@@ -221,11 +213,11 @@ impl Ownership {
         // A classic assignment names topics, and its coordinator traces only the partitions that exist at that time.
         let assigned = members
             .traced(&event.member)
-            .map_or(context.at.time, |member| member.changed);
+            .map_or(ctx.at.time, |member| member.changed);
         let is_untraced = members.is_classic && model.may_be_confused(partition, assigned);
         if !is_untraced && !members.was_assigned(&event.member, event.epoch, partition) && !is_by_name(node) && !is_late
         {
-            context.violation(
+            ctx.violation(
                 Check::G2,
                 "a member owns a partition that it was not assigned",
                 &group.notes,
@@ -239,8 +231,7 @@ impl Ownership {
         }
         self.stale.remove(&(node, partition));
         for other in group.owners.live(nodes, partition).filter(|other| other.node != node) {
-            let (classification, category) = if members.was_removed(&other.member) || members.was_removed(&event.member)
-            {
+            let (class, category) = if members.was_removed(&other.member) || members.was_removed(&event.member) {
                 (
                     Clause::RemovedMember.into(),
                     "a removed member has not learned of its removal yet",
@@ -263,13 +254,13 @@ impl Ownership {
                     (other.node, partition),
                     StaleOwnership::new(Clause::UpgradedWhileRevoking),
                 );
-                let classification = if members.upgraded_early_at > Some(other.since) {
+                let class = if members.upgraded_early_at > Some(other.since) {
                     Weakness::UpgradeAfterDowngrade.into()
                 } else {
                     Clause::UpgradedWhileRevoking.into()
                 };
                 (
-                    classification,
+                    class,
                     "a classic member has not revoked a partition since its group was upgraded",
                 )
             } else if [node, other.node]
@@ -287,33 +278,26 @@ impl Ownership {
                 )
             } else {
                 (
-                    after_state_loss(model, group, other.since, context.at),
+                    after_state_loss(model, group, other.since, ctx.at),
                     "two live members own one partition",
                 )
             };
             let count = Count::id(digest_of(&partition));
-            context.counted_finding(
-                Check::OverlappingOwners,
-                classification,
-                category,
-                &group.notes,
-                count,
-                || {
-                    evidence(format!(
-                        ", which {} has owned since {}",
-                        nodes.named(other.node),
-                        other.since.time
-                    ))
-                },
-            );
+            ctx.counted_finding(Check::OverlappingOwners, class, category, &group.notes, count, || {
+                evidence(format!(
+                    ", which {} has owned since {}",
+                    nodes.named(other.node),
+                    other.since.time
+                ))
+            });
         }
     }
 
     /// Handles a revocation. A coordinator does not wait for a revocation that it does not know about, so the next
     /// owner may start before the member's last commit arrives.
-    fn revoked(&mut self, context: &Context<'_>, group: &Group, partition: TopicPartition) {
-        for owner in group.owners.live(context.nodes, partition) {
-            if owner.node == context.node
+    fn revoked(&mut self, ctx: &Context<'_>, group: &Group, partition: TopicPartition) {
+        for owner in group.owners.live(ctx.nodes, partition) {
+            if owner.node == ctx.node
                 && group.members.get(&owner.member).is_some()
                 && is_forgotten_in_upgrade(group, owner, partition)
             {
@@ -328,13 +312,13 @@ impl Ownership {
     /// Checks that the committer has not already handed the partition over to another member.
     fn commit_accepted(
         &self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         group: &Group,
         committer: Option<NodeId>,
         event: &OffsetCommitted,
     ) {
-        let (nodes, partition) = (context.nodes, event.partition);
+        let (nodes, partition) = (ctx.nodes, event.partition);
         if let Some(committer) = committer
             && !group.owns(nodes, committer, partition)
             && let owners = group.owners.live(nodes, partition)
@@ -354,33 +338,26 @@ impl Ownership {
             let is_by_name = has_kept(committer)
                 || has_kept(owner.node)
                 || namesakes.any(|other| group.owners.has_owned(nodes, committer, other, since));
-            let is_carried = model.transactions.offset_writes_since(context.at).iter().any(|write| {
+            let is_carried = model.transactions.offset_writes_since(ctx.at).iter().any(|write| {
                 (write.partition, write.offset) == (partition, event.offset)
                     && matches!(write.stray, Some((Clause::CarriedOffset, _)))
             });
-            let classification = match self.stale.get(&(committer, partition)) {
+            let class = match self.stale.get(&(committer, partition)) {
                 _ if is_by_name => Clause::RecreatedTopic.into(),
                 _ if is_carried => Clause::CarriedOffset.into(),
                 Some(stale) if stale.covers(model, group, committer, event) => stale.clause.into(),
-                _ => after_state_loss(model, group, owner.since, context.at),
+                _ => after_state_loss(model, group, owner.since, ctx.at),
             };
-            let request = Count::id(context.at.step);
+            let request = Count::id(ctx.at.step);
             let category = "a commit was accepted from a former owner";
-            context.counted_finding(
-                Check::StaleOwnerCommit,
-                classification,
-                category,
-                &group.notes,
-                request,
-                || {
-                    let (committer, since, owner) = (nodes.named(committer), owner.since.time, nodes.named(owner.node));
-                    let text = format!(
-                        "{} from {committer}, but {owner} has owned it since {since}",
-                        fencing::accepted(model, event)
-                    );
-                    Evidence::from(text).on(partition)
-                },
-            );
+            ctx.counted_finding(Check::StaleOwnerCommit, class, category, &group.notes, request, || {
+                let (committer, since, owner) = (nodes.named(committer), owner.since.time, nodes.named(owner.node));
+                let text = format!(
+                    "{} from {committer}, but {owner} has owned it since {since}",
+                    fencing::accepted(model, event)
+                );
+                Evidence::from(text).on(partition)
+            });
         }
     }
 }

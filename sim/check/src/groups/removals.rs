@@ -24,24 +24,17 @@ pub(crate) struct EarlyRemovals;
 impl Rule for EarlyRemovals {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn group_event(
-        &mut self,
-        context: &mut Context<'_>,
-        model: &Model,
-        group: &Group,
-        term: Option<Term>,
-        event: &Event,
-    ) {
+    fn group_event(&mut self, ctx: &mut Context<'_>, model: &Model, group: &Group, term: Option<Term>, event: &Event) {
         let Event::MemberRemoved(payload) = event else { return };
         let is_newest = term.is_some_and(|term| term.is_newest);
         let by_coordinator =
-            || during_join(context, model, group, payload).or_else(|| despite_request(context, group, payload));
+            || during_join(ctx, model, group, payload).or_else(|| despite_request(ctx, group, payload));
         let early = is_newest.then(by_coordinator).flatten();
         let Some((category, why)) = early else {
             return;
         };
-        let (coordinator, name) = (context.name(), group.owners.name(context.nodes, &payload.member));
-        context.violation(Check::G6, category, &group.notes, || {
+        let (coordinator, name) = (ctx.name(), group.owners.name(ctx.nodes, &payload.member));
+        ctx.violation(Check::G6, category, &group.notes, || {
             format!(
                 "{coordinator} removed {name} from group {} ({}) although {why}",
                 group.id,
@@ -54,7 +47,7 @@ impl Rule for EarlyRemovals {
 /// Checks a removal during the join phase, which lasts for the members' longest rebalance timeout. A static member that
 /// misses the phase stays until its session expires (KIP-345).
 fn during_join(
-    context: &Context<'_>,
+    ctx: &Context<'_>,
     model: &Model,
     group: &Group,
     event: &MemberRemoved,
@@ -74,7 +67,7 @@ fn during_join(
         Some(rebalance_timeout(&workers.consumer))
     };
     let timeout = group.members.certain().filter_map(timeout).max()?;
-    let waited = context.nodes.clocks.elapsed(context.node, since, context.at.time);
+    let waited = ctx.nodes.clocks.elapsed(ctx.node, since, ctx.at.time);
     (waited + slack::PROGRESS < timeout).then(|| {
         (
             TIME_LEFT,
@@ -88,18 +81,16 @@ fn during_join(
 }
 
 /// Checks whether the member's last accepted request shows that it still had time, or had nothing left to do.
-fn despite_request(context: &Context<'_>, group: &Group, event: &MemberRemoved) -> Option<(&'static str, String)> {
+fn despite_request(ctx: &Context<'_>, group: &Group, event: &MemberRemoved) -> Option<(&'static str, String)> {
     let (session, member) = (group.sessions.get(&event.member)?, group.members.get(&event.member));
-    let (_, renewed) = session
-        .renewed
-        .filter(|(coordinator, _)| *coordinator == context.node)?;
+    let (_, renewed) = session.renewed.filter(|(coordinator, _)| *coordinator == ctx.node)?;
     let is_synced = session.is_synced
         && session.joined == group.sessions.values().filter_map(|other| other.joined).max()
         && session.last_request == renewed
         && !group.members.is_joining();
     let has_revoked = session.topics.is_some() && member.is_some_and(|member| member.revoking.is_empty());
     let revoking_since = member.and_then(|member| member.revoking_since);
-    let is_early = |since, timeout| context.is_early(context.node, since, timeout);
+    let is_early = |since, timeout| ctx.is_early(ctx.node, since, timeout);
     let shortest = group.session_timeouts.iter().copied().fold(session.timeout, Ord::min);
     let category = match event.cause {
         RemovalCause::SessionTimeout if is_early(renewed, shortest) => {
@@ -133,7 +124,7 @@ impl Rule for MissedRemovals {
 
     fn group_response_sent(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         exchange: GroupExchange<'_>,
         response: &Response,
@@ -155,8 +146,8 @@ impl Rule for MissedRemovals {
                 .get(member)
                 .is_some_and(|member| member.changed < exchange.sent)
         {
-            let name = context.name();
-            context.violation(
+            let name = ctx.name();
+            ctx.violation(
                 Check::G6,
                 "a member that has left stays in its group",
                 &group.notes,

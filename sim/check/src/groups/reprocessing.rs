@@ -32,28 +32,28 @@ pub(crate) struct Reprocessing {
 impl Rule for Reprocessing {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn commit_ended(&mut self, context: &mut Context<'_>, _: &Model, _: &Group, commit: &CommitEnded) {
+    fn commit_ended(&mut self, ctx: &mut Context<'_>, _: &Model, _: &Group, commit: &CommitEnded) {
         for (partition, _) in commit.offsets.iter().filter(|_| !commit.error.is_ok()) {
-            self.errors.insert((context.node, *partition), commit.error);
+            self.errors.insert((ctx.node, *partition), commit.error);
         }
     }
 
-    fn position_reset(&mut self, context: &mut Context<'_>, model: &Model, event: &PositionReset) {
-        let group = model.groups.of_member(context.node);
+    fn position_reset(&mut self, ctx: &mut Context<'_>, model: &Model, event: &PositionReset) {
+        let group = model.groups.of_member(ctx.node);
         let progress = group.and_then(|group| group.work.of(event.partition));
         let acked = progress.map(|progress| progress.acked).unwrap_or_default();
-        self.acked_at_move.insert((context.node, event.partition), acked);
+        self.acked_at_move.insert((ctx.node, event.partition), acked);
     }
 
     #[inline]
-    fn process_begun(&mut self, context: &mut Context<'_>, model: &Model, group: &Group, processing: &Processing) {
+    fn process_begun(&mut self, ctx: &mut Context<'_>, model: &Model, group: &Group, processing: &Processing) {
         let state = group
             .work
             .state(processing.partition, processing.offset, processing.uid);
         if let Some(first) = state.filter(|state| state.flags.is_finished())
-            && !first.is_retried_by(context.node, processing.attempt)
+            && !first.is_retried_by(ctx.node, processing.attempt)
         {
-            self.report(context, model, group, processing, first);
+            self.report(ctx, model, group, processing, first);
         }
     }
 }
@@ -62,14 +62,14 @@ impl Reprocessing {
     #[cold]
     fn report(
         &self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         group: &Group,
         processing: &Processing,
         first: ProcessingState,
     ) {
         let (partition, offset, uid) = (processing.partition, processing.offset, processing.uid);
-        let (now, node, nodes) = (context.at, context.node, context.nodes);
+        let (now, node, nodes) = (ctx.at, ctx.node, ctx.nodes);
         let Some(progress) = group.work.of(partition) else {
             return;
         };
@@ -95,7 +95,7 @@ impl Reprocessing {
             || progress.went_back(first.position_epoch, offset)
             || progress.was_polled_twice(node, offset);
         let needed = now.time.since(first.ended.time) + slack::RECOVERY;
-        let is_calm = context.is_overdue(Deadline::recovery(Scope::Everyone, Excuses::AnyFault, needed));
+        let is_calm = ctx.is_overdue(Deadline::recovery(Scope::Everyone, Excuses::AnyFault, needed));
         let mode = model.groups.workers.of(node).map(|workers| workers.commit);
         // A cooperative member auto-commits before it joins, keeps reading, and then revokes without committing. A
         // member that rejoins in the background does not wait for its program.
@@ -139,7 +139,7 @@ impl Reprocessing {
             _ => offset < progress.acked.1 && between.had_committed_offset() && (is_calm || !moved_back()),
         };
         // The record may have been lost, and then resent by its producer to the same offset.
-        let classification = match after_record_loss(model, partition, offset, uid) {
+        let class = match after_record_loss(model, partition, offset, uid) {
             _ if is_explained && !was_committed => cause.into(),
             // A lost commit from before the first processing ended matters only in modes that can commit that early.
             Classification::Violation if is_explained => {
@@ -150,7 +150,7 @@ impl Reprocessing {
                 };
                 damage(Harm::LostCommits.since(since.time)).or_else(|| after_state_loss(model, group, first.ended, now))
             }
-            classification => classification,
+            class => class,
         };
         let (check, category) = match is_explained {
             true => (Check::Reprocessed, "a record was processed twice"),
@@ -159,47 +159,40 @@ impl Reprocessing {
                 "a record was processed again without a cause",
             ),
         };
-        context.counted_finding(
-            check,
-            classification,
-            category,
-            &group.notes,
-            Count::record(uid),
-            || {
-                let (name, by, label) = (nodes.named(node), nodes.named(first.node), model.label(partition));
-                let mut resets = group.offsets.resets_of(partition);
-                let was_reset = resets.any(|reset| reset.at > first.ended && (reset.to..reset.from).contains(&offset));
-                let why = match (cause, self.errors.get(&(first.node, partition))) {
-                    _ if !is_explained => "neither its position nor its assignment had changed".to_owned(),
-                    _ if was_committed => "its offset was committed or should have been".to_owned(),
-                    (Clause::CommitFailed, Some(error)) => {
-                        format!("the commit of {by} failed with {}", error_text(*error))
-                    }
-                    (Clause::OffsetExpired, _) => "the committed offset had expired".to_owned(),
-                    (Clause::PositionReset, _) if was_reset => "an operator had reset the group's offset".to_owned(),
-                    (Clause::Seek, _) => "the application called seek".to_owned(),
-                    (Clause::AbortedTransaction, _) => format!("the transaction of {by} was aborted"),
-                    (Clause::ConsumerCrash, _) => format!("{by} stopped before it committed"),
-                    (Clause::Rebalance, _) => format!("the partition was reassigned before {by} committed"),
-                    _ => "its position was reset".to_owned(),
-                };
-                let record = format!("{} at offset {offset} of {label}", record_name(uid));
-                let commit = group.offsets.of(partition).next_back().and_then(|commit| {
-                    let committed = commit.offset.filter(|committed| *committed <= offset)?;
-                    let text = format!("committed offset {committed} of {label} does not cover record {offset}");
-                    Some(Line { at: commit.at, text })
-                });
-                Evidence::from(format!(
-                    "{name} of group {} reprocessed {record}, which {by} had finished: {why}",
-                    group.id
-                ))
-                .because(first.ended, format!("{by} finished {record}"))
-                .because(now, format!("{name} started to process it again"))
-                .and(between.lines(group, nodes))
-                .and(commit.or_else(|| group.offsets.line(model, partition, now)))
-                .alone()
-            },
-        );
+        ctx.counted_finding(check, class, category, &group.notes, Count::record(uid), || {
+            let (name, by, label) = (nodes.named(node), nodes.named(first.node), model.label(partition));
+            let mut resets = group.offsets.resets_of(partition);
+            let was_reset = resets.any(|reset| reset.at > first.ended && (reset.to..reset.from).contains(&offset));
+            let why = match (cause, self.errors.get(&(first.node, partition))) {
+                _ if !is_explained => "neither its position nor its assignment had changed".to_owned(),
+                _ if was_committed => "its offset was committed or should have been".to_owned(),
+                (Clause::CommitFailed, Some(error)) => {
+                    format!("the commit of {by} failed with {}", error_text(*error))
+                }
+                (Clause::OffsetExpired, _) => "the committed offset had expired".to_owned(),
+                (Clause::PositionReset, _) if was_reset => "an operator had reset the group's offset".to_owned(),
+                (Clause::Seek, _) => "the application called seek".to_owned(),
+                (Clause::AbortedTransaction, _) => format!("the transaction of {by} was aborted"),
+                (Clause::ConsumerCrash, _) => format!("{by} stopped before it committed"),
+                (Clause::Rebalance, _) => format!("the partition was reassigned before {by} committed"),
+                _ => "its position was reset".to_owned(),
+            };
+            let record = format!("{} at offset {offset} of {label}", record_name(uid));
+            let commit = group.offsets.of(partition).next_back().and_then(|commit| {
+                let committed = commit.offset.filter(|committed| *committed <= offset)?;
+                let text = format!("committed offset {committed} of {label} does not cover record {offset}");
+                Some(Line { at: commit.at, text })
+            });
+            Evidence::from(format!(
+                "{name} of group {} reprocessed {record}, which {by} had finished: {why}",
+                group.id
+            ))
+            .because(first.ended, format!("{by} finished {record}"))
+            .because(now, format!("{name} started to process it again"))
+            .and(between.lines(group, nodes))
+            .and(commit.or_else(|| group.offsets.line(model, partition, now)))
+            .alone()
+        });
     }
 }
 

@@ -35,18 +35,11 @@ type Fetched = (Option<Offset>, bool);
 impl Rule for PositionResets {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn group_event(
-        &mut self,
-        context: &mut Context<'_>,
-        model: &Model,
-        group: &Group,
-        term: Option<Term>,
-        event: &Event,
-    ) {
+    fn group_event(&mut self, ctx: &mut Context<'_>, model: &Model, group: &Group, term: Option<Term>, event: &Event) {
         let Event::OffsetsFetched(payload) = event else { return };
         for &(partition, offset) in &payload.partitions {
             let is_valid =
-                valid_offsets(context, model, group, term, partition).is_none_or(|valid| valid.contains(&offset));
+                valid_offsets(ctx, model, group, term, partition).is_none_or(|valid| valid.contains(&offset));
             let fetched = self.fetched.entry((payload.client, partition)).or_default();
             if fetched.len() < 64 {
                 fetched.push((offset, is_valid));
@@ -54,39 +47,32 @@ impl Rule for PositionResets {
         }
     }
 
-    fn polled(&mut self, context: &mut Context<'_>, model: &Model, records: &[PolledRecord], poll: &Poll) {
-        if self.inherited.is_empty() || !self.inherited.remove(&(context.node, records[0].partition)) {
+    fn polled(&mut self, ctx: &mut Context<'_>, model: &Model, records: &[PolledRecord], poll: &Poll) {
+        if self.inherited.is_empty() || !self.inherited.remove(&(ctx.node, records[0].partition)) {
             return;
         }
         let (partition, first) = (&model.partitions[poll.partition], records[0].offset);
         let (skipped, count) = count_records(partition.due(Offset::ZERO, first, poll.isolation));
-        let (node, records) = (context.name(), Unit::Records.show(skipped));
+        let (node, records) = (ctx.name(), Unit::Records.show(skipped));
         let category = "a consumer skipped the first records of a recreated topic";
-        let classification = Clause::RecreatedTopic.into();
-        context.counted_finding(
-            Check::PollSkip,
-            classification,
-            category,
-            &partition.notes,
-            count,
-            || {
-                format!(
-                    "{node} continued at offset {first} of the new {}, skipping {records}",
-                    partition.label
-                )
-            },
-        );
+        let class = Clause::RecreatedTopic.into();
+        ctx.counted_finding(Check::PollSkip, class, category, &partition.notes, count, || {
+            format!(
+                "{node} continued at offset {first} of the new {}, skipping {records}",
+                partition.label
+            )
+        });
     }
 
-    fn position_reset(&mut self, context: &mut Context<'_>, model: &Model, event: &PositionReset) {
-        let (node, at, partition) = (context.name(), context.at, event.partition);
-        let fetched = self.fetched.remove(&(context.node, partition)).unwrap_or_default();
+    fn position_reset(&mut self, ctx: &mut Context<'_>, model: &Model, event: &PositionReset) {
+        let (node, at, partition) = (ctx.name(), ctx.at, event.partition);
+        let fetched = self.fetched.remove(&(ctx.node, partition)).unwrap_or_default();
         let group = model
             .groups
-            .of_member(context.node)
-            .filter(|group| group.owns(context.nodes, context.node, partition));
+            .of_member(ctx.node)
+            .filter(|group| group.owns(ctx.nodes, ctx.node, partition));
         let is_inherited = match event.cause {
-            ResetCause::Recreated => model.cursor_before(context, event).is_none(),
+            ResetCause::Recreated => model.cursor_before(ctx, event).is_none(),
             ResetCause::Committed => group
                 .and_then(|group| group.offsets.of(partition).next_back())
                 .is_some_and(|commit| commit.inherited.is_some()),
@@ -96,19 +82,19 @@ impl Rule for PositionResets {
         let is_unread = || {
             model
                 .index_of(partition)
-                .and_then(|index| model.reads.find(context.node, index))
+                .and_then(|index| model.reads.find(ctx.node, index))
                 .is_none_or(Stream::is_unread)
         };
         let is_foreign =
             |from| model.may_be_confused(partition, at.time) || is_unread() && model.may_be_inherited(partition, from);
         if is_inherited {
-            self.inherited.insert((context.node, partition));
+            self.inherited.insert((ctx.node, partition));
         } else if event.cause != ResetCause::Truncated {
-            self.inherited.remove(&(context.node, partition));
+            self.inherited.remove(&(ctx.node, partition));
         }
         let was_returned = |other| {
             self.fetched
-                .get(&(context.node, other))
+                .get(&(ctx.node, other))
                 .into_iter()
                 .flatten()
                 .any(|(offset, _)| *offset == Some(event.to))
@@ -116,9 +102,9 @@ impl Rule for PositionResets {
         let namesake_had_no_offset = || {
             let mut responses = model
                 .namesakes(partition)
-                .filter_map(|other| self.fetched.get(&(context.node, other))?.last());
+                .filter_map(|other| self.fetched.get(&(ctx.node, other))?.last());
             fetched.is_empty()
-                && model.may_be_confused(partition, context.ago(slack::RECOVERY))
+                && model.may_be_confused(partition, ctx.ago(slack::RECOVERY))
                 && responses.any(|response| *response == (None, true))
         };
         let why = match (event.cause, group) {
@@ -126,7 +112,7 @@ impl Rule for PositionResets {
                 if model
                     .find(partition)
                     .zip(event.from)
-                    .is_some_and(|(log, from)| is_in_every_log(context, log, from) && !is_foreign(from)) =>
+                    .is_some_and(|(log, from)| is_in_every_log(ctx, log, from) && !is_foreign(from)) =>
             {
                 "as if its position were out of range, although every leader's log has it".to_owned()
             }
@@ -139,7 +125,7 @@ impl Rule for PositionResets {
                 "as the committed offset, which no coordinator had returned".to_owned()
             }
             (ResetCause::NoPosition, Some(group)) if fetched.contains(&(None, true)) || namesake_had_no_offset() => {
-                return report_skipped(context, model, group, event);
+                return report_skipped(ctx, model, group, event);
             }
             (ResetCause::NoPosition, Some(_)) => match fetched.last() {
                 None => "without having fetched the committed offset".to_owned(),
@@ -150,7 +136,7 @@ impl Rule for PositionResets {
         };
         let none = Notes::default();
         let notes = group.map_or(&none, |group| &group.notes);
-        context.violation(
+        ctx.violation(
             Check::UnexplainedReset,
             "a position was reset without a valid cause",
             notes,
@@ -167,12 +153,12 @@ impl Rule for PositionResets {
 
 /// Whether `position` was valid in every leader's log: none can have started after it, ended before it or diverged
 /// below it.
-fn is_in_every_log(context: &Context<'_>, partition: &Partition, position: Offset) -> bool {
+fn is_in_every_log(ctx: &Context<'_>, partition: &Partition, position: Offset) -> bool {
     // The response may have come from a deposed leader, whose log diverges from the start of the lost range.
     !partition.is_damaged(Harm::LostRecords.at(position.plus(-1)))
         && !partition.is_damaged(
             Harm::LostRecords
-                .since(context.ago(slack::RECOVERY))
+                .since(ctx.ago(slack::RECOVERY))
                 .over(Offset::ZERO..position),
         )
         && (partition.deleted_below..=partition.committed_log.end()).contains(&position)
@@ -183,7 +169,7 @@ fn is_in_every_log(context: &Context<'_>, partition: &Partition, position: Offse
 }
 
 /// Reports a member without a committed offset that skipped records written while its group existed.
-fn report_skipped(context: &mut Context<'_>, model: &Model, group: &Group, event: &PositionReset) {
+fn report_skipped(ctx: &mut Context<'_>, model: &Model, group: &Group, event: &PositionReset) {
     let (Some(partition), Some(began)) = (model.find(event.partition), group.owners.began) else {
         return;
     };
@@ -196,16 +182,16 @@ fn report_skipped(context: &mut Context<'_>, model: &Model, group: &Group, event
         .of(event.partition)
         .map_or(Offset::ZERO, |progress| progress.reach());
     let mut from = first_new.map_or(event.to, |batch| batch.base.max(reach));
-    let consumer = model.wire.clients.consumer(context.node);
+    let consumer = model.wire.clients.consumer(ctx.node);
     if consumer.is_some_and(|consumer| reset_policy(&consumer.config, event.cause) == AutoOffsetReset::Earliest) {
         // A reset to `earliest` skips only deleted records, which `deleted-unread` reports.
         from = from.max(partition.deleted_below);
     }
     let (skipped, count) = count_records(partition.due(from, event.to, group.work.isolation));
-    let (node, records) = (context.name(), Unit::Records.show(skipped));
+    let (node, records) = (ctx.name(), Unit::Records.show(skipped));
     let category = "a group without a committed offset skipped records";
-    let classification = Clause::ResetToLatest.into();
-    context.counted_finding(Check::PollSkip, classification, category, &group.notes, count, || {
+    let class = Clause::ResetToLatest.into();
+    ctx.counted_finding(Check::PollSkip, class, category, &group.notes, count, || {
         let (id, to, label) = (&group.id, event.to, &partition.label);
         let text = format!("{node} of group {id} started at offset {to} of {label}, skipping {records} written after the group had started");
         Evidence::from(text).on(event.partition)

@@ -85,7 +85,7 @@ impl SkippedProcessing {
     /// Remembers the unfinished records that a commit covers, if there are any.
     fn note_early_commit(
         &mut self,
-        context: &Context<'_>,
+        ctx: &Context<'_>,
         model: &Model,
         group: &Group,
         (partition, offset): (TopicPartition, Offset),
@@ -116,7 +116,7 @@ impl SkippedProcessing {
         // The previous commit may be such an inherited position too. It was not judged if the group had not started on
         // the new partition. Ignore commits that were lost with their coordinator.
         let is_in_effect = |commit: &&OffsetCommit| {
-            commit.stored_at.is_none() || commit.is_on(model, context.node) || commit.is_replicated(model)
+            commit.stored_at.is_none() || commit.is_on(model, ctx.node) || commit.is_replicated(model)
         };
         let previous = group
             .offsets
@@ -139,10 +139,10 @@ impl SkippedProcessing {
                 .entry((group.index, partition))
                 .or_default()
                 .push(EarlyCommit {
-                    at: context.at,
+                    at: ctx.at,
                     requested,
-                    coordinator: context.node,
-                    owner: group.owners.owner(context.nodes, partition),
+                    coordinator: ctx.node,
+                    owner: group.owners.owner(ctx.nodes, partition),
                     offset,
                     unfinished,
                     clause,
@@ -157,7 +157,7 @@ impl Rule for SkippedProcessing {
     #[inline]
     fn offset_committed(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         group: &Group,
         _: &Commit,
@@ -165,19 +165,19 @@ impl Rule for SkippedProcessing {
     ) {
         if group.work.is_ahead(event.partition, event.offset) {
             let is_reset = model.groups.is_reset(event);
-            self.note_early_commit(context, model, group, (event.partition, event.offset), is_reset);
+            self.note_early_commit(ctx, model, group, (event.partition, event.offset), is_reset);
         }
     }
 
-    fn group_event(&mut self, context: &mut Context<'_>, model: &Model, group: &Group, _: Option<Term>, event: &Event) {
+    fn group_event(&mut self, ctx: &mut Context<'_>, model: &Model, group: &Group, _: Option<Term>, event: &Event) {
         if let Event::TxnOffsetApplied(payload) = event
             && group.work.is_ahead(payload.partition, payload.offset)
         {
-            self.note_early_commit(context, model, group, (payload.partition, payload.offset), false);
+            self.note_early_commit(ctx, model, group, (payload.partition, payload.offset), false);
         }
     }
 
-    fn finish(&mut self, context: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
+    fn finish(&mut self, ctx: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
         let (mut is_any_violated, groups) = (false, model.groups.list());
         for (&(group, partition), commits) in &self.early {
             let group = &groups[group];
@@ -209,12 +209,12 @@ impl Rule for SkippedProcessing {
                     .filter(|record| is_open(record) && never.contains(&record.1));
                 let skipped: Vec<_> = skipped.copied().collect();
                 is_any_violated |= commit.clause.is_none() && !skipped.is_empty();
-                commit.report(context, model, (group, partition), &skipped, true);
+                commit.report(ctx, model, (group, partition), &skipped, true);
             }
         }
         for (&(group, partition), commits) in self.early.iter().filter(|_| !is_any_violated) {
             for commit in commits.iter().filter(|commit| commit.clause.is_none()) {
-                commit.report(context, model, (&groups[group], partition), &commit.unfinished, false);
+                commit.report(ctx, model, (&groups[group], partition), &commit.unfinished, false);
             }
         }
     }
@@ -223,7 +223,7 @@ impl Rule for SkippedProcessing {
 impl EarlyCommit {
     fn report(
         &self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         (group, partition): (&Group, TopicPartition),
         records: &[(Offset, Option<Uid>)],
@@ -234,13 +234,13 @@ impl EarlyCommit {
             Some(_) => Count::records(records.iter().filter_map(|(_, uid)| *uid)),
             None => Count::ONE,
         };
-        let classification = self.clause.map_or(Classification::Violation, Classification::from);
+        let class = self.clause.map_or(Classification::Violation, Classification::from);
         let category = "an offset was committed past unprocessed records";
-        let (nodes, coordinator) = (context.nodes, context.nodes.named(self.coordinator));
+        let (nodes, coordinator) = (ctx.nodes, ctx.nodes.named(self.coordinator));
         // The work is lost when its owner is interrupted, so the finding and its witness end there.
         let interruption = is_lost.then(|| self.interruption(nodes, group, partition)).flatten();
         let at = interruption.as_ref().map_or(self.at, |line| line.at);
-        context.earlier(at).counted_finding(Check::SkippedProcessing, classification, category, &group.notes, count, || {
+        ctx.earlier(at).counted_finding(Check::SkippedProcessing, class, category, &group.notes, count, || {
             let (id, offset, label) = (&group.id, self.offset, model.label(partition));
             let were = if records.len() == 1 { "was" } else { "were" };
             let outcome = match is_lost {
@@ -295,7 +295,7 @@ pub(crate) struct TerminalOutcomes {
 impl Rule for TerminalOutcomes {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn batch_located(&mut self, context: &mut Context<'_>, model: &Model, located: &LocatedBatch) {
+    fn batch_located(&mut self, ctx: &mut Context<'_>, model: &Model, located: &LocatedBatch) {
         if model.groups.copies.is_empty() {
             return;
         }
@@ -305,14 +305,14 @@ impl Rule for TerminalOutcomes {
                 && log == located.partition
             {
                 let send = model.sends.sends.at(index);
-                let cause = cause_of_duplicate(model, context.nodes, partition, send, first, record.offset);
+                let cause = cause_of_duplicate(model, ctx.nodes, partition, send, first, record.offset);
                 self.duplicates
                     .insert(send.uid, cause.or_else(|| partition.excuse_mixed_log(record.offset)));
             }
         }
     }
 
-    fn finish(&mut self, context: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
+    fn finish(&mut self, ctx: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
         let mut copies: BTreeMap<(Option<usize>, Uid), Vec<&RecordCopy>> = BTreeMap::new();
         for copy in model.groups.copies.all() {
             copies.entry((copy.group, copy.input)).or_default().push(copy);
@@ -342,7 +342,7 @@ impl Rule for TerminalOutcomes {
                     {
                         let copies = copies.get(&(Some(group.index), uid)).map_or(&[][..], |copies| copies);
                         check_outcome(
-                            context,
+                            ctx,
                             model,
                             (group, workers),
                             (partition, offset, uid),
@@ -357,7 +357,7 @@ impl Rule for TerminalOutcomes {
 }
 
 fn check_outcome(
-    context: &mut Context<'_>,
+    ctx: &mut Context<'_>,
     model: &Model,
     (group, workers): (&Group, &WorkerGroup),
     (partition, offset, uid): (&Partition, Offset, Uid),
@@ -424,8 +424,8 @@ fn check_outcome(
         after_record_loss(model, partition.id, offset, Some(uid)),
         after_reuse(group, partition, offset, uid),
     ]);
-    let classification = excuse.or_else(|| Classification::any(losses));
-    let (nodes, label) = (context.nodes, &partition.label);
+    let class = excuse.or_else(|| Classification::any(losses));
+    let (nodes, label) = (ctx.nodes, &partition.label);
     let state = group
         .work
         .state(partition.id, offset, Some(uid))
@@ -435,10 +435,10 @@ fn check_outcome(
         .of(partition.id)
         .find(|commit| commit.offset > Some(offset));
     let steps = copies.iter().map(|copy| copy.at).chain(state.map(|state| state.ended));
-    let at = steps.chain(commit.map(|commit| commit.at)).max().unwrap_or(context.at);
-    context.earlier(at).counted_finding(
+    let at = steps.chain(commit.map(|commit| commit.at)).max().unwrap_or(ctx.at);
+    ctx.earlier(at).counted_finding(
         Check::TerminalOutcome,
-        classification,
+        class,
         category,
         &group.notes,
         Count::record(uid),
@@ -555,7 +555,7 @@ fn after_reuse(group: &Group, partition: &Partition, offset: Offset, uid: Uid) -
 fn after_lost_commit(model: &Model, uid: Uid) -> Option<Classification> {
     let &(index, version, offset) = model.sends.lost.get(&uid)?;
     let partition = &model.partitions[index];
-    Some(partition.after_loss(partition.committed_log.lost_versions[version].classification(offset)))
+    Some(partition.after_loss(partition.committed_log.lost_versions[version].class(offset)))
 }
 
 /// Classifies a consequence of the loss of a record that the group sent.
@@ -564,7 +564,7 @@ fn after_lost_send(model: &Model, uid: Uid) -> Classification {
         return Classification::Violation;
     };
     match (after_lost_commit(model, uid), model.sends.ack(send)) {
-        (Some(classification), _) => classification,
+        (Some(class), _) => class,
         (None, Some(ack)) if model.took_reused_sequence(send) => {
             model.partitions[ack.partition].after_loss(&Clause::ReturnedSequence.into())
         }

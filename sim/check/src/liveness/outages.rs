@@ -110,8 +110,8 @@ struct Report {
 impl Rule for Outages {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn tick(&mut self, context: &mut Context<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
-        let (at, nodes) = (context.at, context.nodes);
+    fn tick(&mut self, ctx: &mut Context<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
+        let (at, nodes) = (ctx.at, ctx.nodes);
         let failover = millis(model.config.broker_session_timeout_ms) + slack::RECOVERY;
         let mut check = |(index, partition): (usize, &Partition)| {
             let Some(reason) = Unavailable::of(model, partition, nodes) else {
@@ -150,21 +150,21 @@ impl Rule for Outages {
         }
         self.0.retain(|index, outage| {
             if outage.last != at {
-                outage.conclude(context, &model.partitions[*index]);
+                outage.conclude(ctx, &model.partitions[*index]);
             }
             outage.last == at
         });
     }
 
-    fn finish(&mut self, context: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
+    fn finish(&mut self, ctx: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
         for (index, outage) in &self.0 {
-            outage.conclude(context, &model.partitions[*index]);
+            outage.conclude(ctx, &model.partitions[*index]);
         }
     }
 }
 
 impl Outage {
-    fn conclude(&self, context: &mut Context<'_>, partition: &Partition) {
+    fn conclude(&self, ctx: &mut Context<'_>, partition: &Partition) {
         let Some(Report { summary, replicas, at }) = &self.report else {
             return;
         };
@@ -174,13 +174,9 @@ impl Outage {
             true => "a group's partition of the offsets topic was unavailable",
             false => "a partition was unavailable to its clients",
         };
-        let classification = Classification::allowed(Clause::PartitionUnavailable, summary);
-        context.earlier(*at).finding(
-            Check::UnavailablePartition,
-            classification,
-            category,
-            &partition.notes,
-            || {
+        let class = Classification::allowed(Clause::PartitionUnavailable, summary);
+        ctx.earlier(*at)
+            .finding(Check::UnavailablePartition, class, category, &partition.notes, || {
                 Evidence::from(format!(
                     "{summary} ({replicas}); it was unavailable for at least {lasted} from {since}"
                 ))
@@ -188,8 +184,7 @@ impl Outage {
                     *at,
                     format!("clients were still waiting for {} to become available", partition.label),
                 )
-            },
-        );
+            });
     }
 }
 

@@ -82,7 +82,7 @@ struct EarlierLayers {
 impl Settling<'_> {
     /// Reports the remaining waits. Returns whether all are explained by findings about clients or by a weakness of
     /// Kafka.
-    pub fn judge(self, end: &Finish<'_>, context: &mut Context<'_>) -> bool {
+    pub fn judge(self, end: &Finish<'_>, ctx: &mut Context<'_>) -> bool {
         if !self.model.sends.are_healed() {
             return false;
         }
@@ -94,7 +94,7 @@ impl Settling<'_> {
                 .iter()
                 .map(|_| Reason::NeedsTime(Delay::CutOff(limit.clone())))
                 .collect(),
-            None => self.classify(&waits, end.settled, context.findings),
+            None => self.classify(&waits, end.settled, ctx.findings),
         };
 
         // A stuck producer keeps the trial from settling without creating a wait. Another rule reports it.
@@ -106,9 +106,9 @@ impl Settling<'_> {
         // A client gets one finding, even if it lags in several partitions.
         let mut clients = SortedMap::new();
         for (wait, reason) in waits.iter().zip(reasons) {
-            let classification = match reason {
+            let class = match reason {
                 Reason::Overdue => Classification::Violation,
-                Reason::Standstill(classification) => classification,
+                Reason::Standstill(class) => class,
                 Reason::NeedsTime(delay) => Classification::Unknown(delay.advice()),
                 Reason::Recent if !has_cause => {
                     Classification::Unknown("it began just before the end: raise `settle`".into())
@@ -119,16 +119,15 @@ impl Settling<'_> {
                     continue;
                 }
             };
-            let finder = (context.reporter, wait.check);
-            classification.report(context.findings, context.policy, finder, self.now, Count::ONE, |_| {
+            let finder = (ctx.reporter, wait.check);
+            class.report(ctx.findings, ctx.policy, finder, self.now, Count::ONE, |_| {
                 self.describe(wait)
             });
         }
         for finding in clients.into_values() {
-            context
-                .findings
-                .record_rule(finding.check, &finding.ruling, context.reporter.name);
-            context.findings.add(finding);
+            ctx.findings
+                .record_rule(finding.check, &finding.ruling, ctx.reporter.name);
+            ctx.findings.add(finding);
         }
         is_explained
     }
@@ -198,8 +197,8 @@ impl Settling<'_> {
             } else {
                 Reason::NeedsTime(Delay::OpenTransaction)
             }
-        } else if let Some(classification) = self.standstill(wait) {
-            Reason::Standstill(classification)
+        } else if let Some(class) = self.standstill(wait) {
+            Reason::Standstill(class)
         } else if earlier.has_open_transaction {
             Reason::NeedsTime(Delay::OpenTransaction)
         } else if self.is_blocked(wait) {
@@ -289,8 +288,7 @@ impl Settling<'_> {
             return Some(Weakness::StaticLeaderStall.into());
         }
         let share = self.model.shares.find(id, (*partition)?)?;
-        Some(share.classify_stall(self.model, self.nodes))
-            .filter(|classification| *classification != Classification::Violation)
+        Some(share.classify_stall(self.model, self.nodes)).filter(|class| *class != Classification::Violation)
     }
 
     /// The clause that applies if a client that the wait depends on has permanently stopped using its topic.

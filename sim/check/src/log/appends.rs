@@ -20,33 +20,33 @@ impl Rule for LogOrder {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn log_appended(&mut self, context: &mut Context<'_>, log: Log<'_>, append: &Append<'_>) {
+    fn log_appended(&mut self, ctx: &mut Context<'_>, log: Log<'_>, append: &Append<'_>) {
         let (batch, end) = (append.batch, append.end);
         if batch.base_offset() != end {
-            violation!(context, log, Check::R2 => "a batch was not appended at the log end offset",
+            violation!(ctx, log, Check::R2 => "a batch was not appended at the log end offset",
                 "appended {} to a log that ended at {end}", span(batch));
         }
         if let Some(last) = append.last_epoch.filter(|last| *last > batch.leader_epoch())
             && append.compacted.is_none()
         {
-            violation!(context, log, Check::R9 => "epochs decrease along a log",
+            violation!(ctx, log, Check::R9 => "epochs decrease along a log",
                 "appended {} after a batch of leader epoch {last}", span(batch));
         }
     }
 
-    fn log_flushed(&mut self, context: &mut Context<'_>, log: Log<'_>, to: Offset) {
+    fn log_flushed(&mut self, ctx: &mut Context<'_>, log: Log<'_>, to: Offset) {
         let end = log.replica_log.end();
         if to > end {
-            violation!(context, log, Check::R2 => "a flushed offset is beyond the log end offset",
+            violation!(ctx, log, Check::R2 => "a flushed offset is beyond the log end offset",
                 "flushed up to offset {to}, but its log ends at {end}");
         }
     }
 
     #[inline]
-    fn log_high_watermark(&mut self, context: &mut Context<'_>, log: Log<'_>, to: Offset) {
+    fn log_high_watermark(&mut self, ctx: &mut Context<'_>, log: Log<'_>, to: Offset) {
         let end = log.replica_log.end();
         if to > end {
-            violation!(context, log, Check::R2 => "a high watermark is beyond the log end offset",
+            violation!(ctx, log, Check::R2 => "a high watermark is beyond the log end offset",
                 "moved its high watermark to {to}, but its log ends at {end}");
         }
     }
@@ -59,33 +59,33 @@ pub(crate) struct BatchFormat;
 impl Rule for BatchFormat {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn log_appended(&mut self, context: &mut Context<'_>, log: Log<'_>, append: &Append<'_>) {
+    fn log_appended(&mut self, ctx: &mut Context<'_>, log: Log<'_>, append: &Append<'_>) {
         if let (Some(stored), None) = (log.replica_log.batches().last(), &append.compacted)
             && let Some(flaw) = format::flaw(append.batch, stored.crc)
         {
-            report_flaw(context, log, append, flaw);
+            report_flaw(ctx, log, append, flaw);
         }
     }
 
     #[inline]
-    fn appended(&mut self, context: &mut Context<'_>, replica: ReplicaRef<'_>, append: &Append<'_>) {
+    fn appended(&mut self, ctx: &mut Context<'_>, replica: ReplicaRef<'_>, append: &Append<'_>) {
         // A batch that a follower copies was already checked when the leader appended it.
         if append.role == ReplicaRole::Follower {
             return;
         }
         if let Some(flaw) = format::flaw_of_records(append.batch) {
-            report_flaw(context, replica.log(), append, flaw);
+            report_flaw(ctx, replica.log(), append, flaw);
         }
         let codec = replica.partition.guarantee.compression_type;
         if !append.batch.is_control() && codec_id(codec).is_some_and(|id| id != append.batch.compression()) {
-            violation!(context, replica, Check::D3 => "a leader stored a batch without the codec of compression.type",
+            violation!(ctx, replica, Check::D3 => "a leader stored a batch without the codec of compression.type",
                 "appended {} without {codec:?} compression", span(append.batch));
         }
     }
 }
 
-fn report_flaw(context: &mut Context<'_>, log: Log<'_>, append: &Append<'_>, flaw: &str) {
-    violation!(context, log, Check::D3 => "a malformed batch was appended",
+fn report_flaw(ctx: &mut Context<'_>, log: Log<'_>, append: &Append<'_>, flaw: &str) {
+    violation!(ctx, log, Check::D3 => "a malformed batch was appended",
         "appended {}, but {flaw}", span(append.batch));
 }
 
@@ -98,13 +98,13 @@ impl Rule for TopicLimits {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn appended(&mut self, context: &mut Context<'_>, replica: ReplicaRef<'_>, append: &Append<'_>) {
+    fn appended(&mut self, ctx: &mut Context<'_>, replica: ReplicaRef<'_>, append: &Append<'_>) {
         let (batch, guarantee) = (append.batch, &replica.partition.guarantee);
         let (size, time) = (batch.size(), batch.max_timestamp().0);
-        let (node, nodes, label) = (replica.node, context.nodes, &replica.partition.label);
+        let (node, nodes, label) = (replica.node, ctx.nodes, &replica.partition.label);
         let subject = || format!("{} appended {} to {label}", nodes.named(node), span(batch));
         if append.role == ReplicaRole::Leader && !batch.is_control() {
-            context.observe(
+            ctx.observe(
                 settings::MESSAGE_BYTES,
                 size,
                 u64::from(guarantee.max_message_bytes),
@@ -113,11 +113,11 @@ impl Rule for TopicLimits {
             if let Some(configured) = guarantee.is_declared.then_some(guarantee.message_timestamp_type) {
                 let [found, configured] =
                     [batch.timestamp_type(), configured].map(|kind| kind == TimestampType::LogAppendTime);
-                context.observe(settings::TIMESTAMP_TYPE, found, configured, subject);
+                ctx.observe(settings::TIMESTAMP_TYPE, found, configured, subject);
             }
             if time > 0 && guarantee.message_timestamp_before_max_ms < NEVER {
-                let age = context.earliest_wall(node, context.at.time).saturating_sub(time).max(0);
-                context.observe(
+                let age = ctx.earliest_wall(node, ctx.at.time).saturating_sub(time).max(0);
+                ctx.observe(
                     settings::TIMESTAMP_AGE,
                     age.cast_unsigned(),
                     guarantee.message_timestamp_before_max_ms,
@@ -129,9 +129,9 @@ impl Rule for TopicLimits {
         if let Some((bytes, Some(first))) = append.segment
             && !replica.replica_log.has_unsynced_truncation()
         {
-            context.observe(settings::SEGMENT_BYTES, bytes + size, guarantee.segment_bytes, subject);
+            ctx.observe(settings::SEGMENT_BYTES, bytes + size, guarantee.segment_bytes, subject);
             if first.0 > 0 && time > first.0 {
-                context.observe(
+                ctx.observe(
                     settings::SEGMENT_AGE,
                     time.abs_diff(first.0),
                     guarantee.segment_ms,

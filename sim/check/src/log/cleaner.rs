@@ -53,12 +53,12 @@ impl Rule for CleanerPasses {
 
     fn segment_cleaned(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         replica: ReplicaRef<'_>,
         event: &SegmentCleaned,
         _: &[Offset],
     ) {
-        let (pass, began) = (self.0.of(replica), context.ago(PASSES));
+        let (pass, began) = (self.0.of(replica), ctx.ago(PASSES));
         for batch in &event.batches {
             if replace(&mut pass.end, batch.next_offset()) != batch.base_offset() {
                 (pass.keys, pass.bytes) = Default::default();
@@ -66,8 +66,8 @@ impl Rule for CleanerPasses {
             pass.bytes += batch.size();
             let is_expired = batch
                 .delete_horizon()
-                .is_some_and(|horizon| horizon.0 < context.earliest_wall(replica.node, began))
-                && context.is_overdue(Deadline::recovery(Scope::Servers, Excuses::Impairment, PASSES));
+                .is_some_and(|horizon| horizon.0 < ctx.earliest_wall(replica.node, began))
+                && ctx.is_overdue(Deadline::recovery(Scope::Servers, Excuses::Impairment, PASSES));
             // Skip control batches, since all markers of one kind have the same key.
             let plain = batch.decompressed(CODECS).ok().filter(|_| !batch.is_control());
             for record in plain.iter().flat_map(RecordBatch::views).map_while(Result::ok) {
@@ -76,24 +76,24 @@ impl Rule for CleanerPasses {
                     _ if is_expired && record.value.is_none() => "compaction left an expired tombstone",
                     _ => continue,
                 };
-                violation!(context, replica, Check::L10 => category,
+                violation!(ctx, replica, Check::L10 => category,
                     "compacted its log, but kept the record at offset {}", record.offset);
             }
         }
     }
 
-    fn cleaning_ended(&mut self, context: &mut Context<'_>, replica: ReplicaRef<'_>, from: Offset) {
+    fn cleaning_ended(&mut self, ctx: &mut Context<'_>, replica: ReplicaRef<'_>, from: Offset) {
         let (pass, log, guarantee) = (self.0.of(replica), &replica.replica_log, &replica.partition.guarantee);
         pass.keys.clear();
         // The size of what an aborted pass kept is unknown.
         let kept = take(&mut pass.bytes) * u64::from(pass.end == log.cleaned_end);
-        let (previous, clean) = replace(&mut pass.previous, (context.at.time, kept));
+        let (previous, clean) = replace(&mut pass.previous, (ctx.at.time, kept));
         let [first, next] = [from, log.cleaned_end].map(|offset| count_below(log.batches(), offset));
         let Some(new) = log.batches().get(first..next) else {
             return;
         };
         let is_unchanged = replica.end_lowered_at < previous && log.start == Offset::ZERO;
-        let oldest = context
+        let oldest = ctx
             .latest_wall()
             .saturating_sub_unsigned(guarantee.max_compaction_lag_ms / 2);
         let may_wait = new.iter().all(|batch| batch.timestamp.0 > oldest);
@@ -102,8 +102,8 @@ impl Rule for CleanerPasses {
         let dirty = bytes(new);
         if is_unchanged && may_wait {
             let min = (0.8 * f64::from(guarantee.min_cleanable_dirty_ratio) * (clean + dirty) as f64).ceil() as u64;
-            let (node, label) = (context.name(), &replica.partition.label);
-            context.observe(settings::DIRTY_RATIO, dirty, min, || {
+            let (node, label) = (ctx.name(), &replica.partition.label);
+            ctx.observe(settings::DIRTY_RATIO, dirty, min, || {
                 format!("{node} compacted {label} with {clean} clean bytes")
             });
         }

@@ -26,15 +26,15 @@ impl Rule for CompactedRecords {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn appended(&mut self, context: &mut Context<'_>, replica: ReplicaRef<'_>, append: &Append<'_>) {
+    fn appended(&mut self, ctx: &mut Context<'_>, replica: ReplicaRef<'_>, append: &Append<'_>) {
         if let Some(removed) = &append.compacted {
-            check_batch(context, replica, append.batch, Offset::ZERO, removed);
+            check_batch(ctx, replica, append.batch, Offset::ZERO, removed);
         }
     }
 
     fn segment_cleaned(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         replica: ReplicaRef<'_>,
         event: &SegmentCleaned,
         removed: &[Offset],
@@ -43,27 +43,22 @@ impl Rule for CompactedRecords {
         let (committed_log, high_watermark) = (&replica.partition.committed_log, replica.high_watermark);
         let did = || format!("compacted up to offset {end} with high watermark {high_watermark}");
         if end > high_watermark {
-            replica.violation(context, Check::C2, "the cleaner went beyond the high watermark", did);
+            replica.violation(ctx, Check::C2, "the cleaner went beyond the high watermark", did);
         } else if !committed_log.transactions.is_empty()
             && let stable = committed_log.stable_end(replica.replica_log.start)
             && end > stable
             && !replica.holds_lost_records()
             && !replica.partition.is_damaged(Harm::LostMarker.at(stable))
         {
-            replica.violation(
-                context,
-                Check::C2,
-                "the cleaner went beyond the last stable offset",
-                did,
-            );
+            replica.violation(ctx, Check::C2, "the cleaner went beyond the last stable offset", did);
         } else if !replica.replica_log.begins_segment(end) {
             let category = "the cleaner compacted the active segment, or a part of a segment";
-            replica.violation(context, Check::C2, category, did);
+            replica.violation(ctx, Check::C2, category, did);
         }
         // A replica that still holds lost records compacts based on records that are no longer committed.
         if !replica.holds_lost_records() {
             for batch in &event.batches {
-                check_batch(context, replica, batch, replica.replica_log.start, removed);
+                check_batch(ctx, replica, batch, replica.replica_log.start, removed);
             }
         }
     }
@@ -71,13 +66,7 @@ impl Rule for CompactedRecords {
 
 /// Compares a cleaned batch with the committed records from `start` on. `removed` are the offsets that no replica had
 /// dropped before.
-fn check_batch(
-    context: &mut Context<'_>,
-    replica: ReplicaRef<'_>,
-    batch: &RecordBatch,
-    start: Offset,
-    removed: &[Offset],
-) {
+fn check_batch(ctx: &mut Context<'_>, replica: ReplicaRef<'_>, batch: &RecordBatch, start: Offset, removed: &[Offset]) {
     let (committed_log, plain) = (&replica.partition.committed_log, batch.decompressed(CODECS));
     let records = || plain.iter().flat_map(RecordBatch::views).map_while(Result::ok);
     let newest = records().map(|record| record.timestamp).max();
@@ -99,23 +88,23 @@ fn check_batch(
             _ if committed.epoch != batch.leader_epoch() => {
                 (Check::C2, "compaction changed the leader epoch of a record")
             }
-            None if removed.binary_search(&offset).is_ok() => why_needed(context, replica.partition, offset)?,
+            None if removed.binary_search(&offset).is_ok() => why_needed(ctx, replica.partition, offset)?,
             _ => return None,
         };
         Some((offset, wrong))
     };
     let mut offsets = (batch.base_offset().max(start).0..batch.next_offset().0).map(Offset);
     if let Some((offset, (check, category))) = stale_timestamp.or_else(|| offsets.find_map(wrong)) {
-        violation!(context, replica, check => category, "compacted offset {offset} incorrectly");
+        violation!(ctx, replica, check => category, "compacted offset {offset} incorrectly");
     }
 }
 
 /// Why compaction may not remove the record at `offset`.
-fn why_needed(context: &Context<'_>, partition: &Partition, offset: Offset) -> Option<(Check, &'static str)> {
+fn why_needed(ctx: &Context<'_>, partition: &Partition, offset: Offset) -> Option<(Check, &'static str)> {
     let (committed_log, guarantee) = (&partition.committed_log, &partition.guarantee);
     let (keys, index) = (committed_log.keys.as_ref()?, committed_log.count_below(offset));
     let (batch, lag) = (&committed_log.batches[index], guarantee.min_compaction_lag_ms);
-    if lag > 0 && batch.timestamp.0.saturating_add_unsigned(lag) > context.latest_wall() {
+    if lag > 0 && batch.timestamp.0.saturating_add_unsigned(lag) > ctx.latest_wall() {
         return Some((Check::C2, "compaction removed a record within min.compaction.lag.ms"));
     }
     // After a lost or missed marker, a replica may treat this record as aborted, or a later aborted record as
@@ -129,18 +118,18 @@ fn why_needed(context: &Context<'_>, partition: &Partition, offset: Offset) -> O
     if !keys.is_tombstone_if_latest(offset)? {
         return Some((Check::C3, "compaction removed the latest record of a key"));
     }
-    is_young(context, partition, index).then_some((Check::C4, "compaction removed a tombstone too early"))
+    is_young(ctx, partition, index).then_some((Check::C4, "compaction removed a tombstone too early"))
 }
 
 /// Whether the committed batch with this index is too recent to have reached a delete horizon.
-fn is_young(context: &Context<'_>, partition: &Partition, index: usize) -> bool {
-    let (committed_log, now) = (&partition.committed_log, context.at.time);
+fn is_young(ctx: &Context<'_>, partition: &Partition, index: usize) -> bool {
+    let (committed_log, now) = (&partition.committed_log, ctx.at.time);
     // Another replica's cleaner may have set the delete horizon.
     let replicas = partition.replicas.iter().map(|of| of.node);
     let committed = committed_log.commits.at(index).at.time;
-    let age = context.nodes.wall(now).0 - context.nodes.wall(committed).0
+    let age = ctx.nodes.wall(now).0 - ctx.nodes.wall(committed).0
         + CLOCK_SKEW_MS
-        + context.nodes.clocks.error(replicas, committed, now).spread();
+        + ctx.nodes.clocks.error(replicas, committed, now).spread();
     // A record that was lost and committed again is older than its latest commit.
     age < partition.guarantee.delete_retention_ms.cast_signed()
         && !committed_log.was_committed(index, &committed_log.batches[index])
@@ -155,7 +144,7 @@ impl Rule for CleanedMarkers {
 
     fn segment_cleaned(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         replica: ReplicaRef<'_>,
         event: &SegmentCleaned,
         _: &[Offset],
@@ -187,10 +176,10 @@ impl Rule for CleanedMarkers {
                     .at(Offset(*offset))
                     .is_some_and(|record| !record.is_removed)
             }) {
-                violation!(context, replica, Check::C4 => "compaction removed a marker before the records of its transaction",
+                violation!(ctx, replica, Check::C4 => "compaction removed a marker before the records of its transaction",
                     "removed the marker at offset {}, but kept the record at offset {left}", gone.base);
-            } else if is_young(context, replica.partition, committed_log.count_below(gone.base)) {
-                violation!(context, replica, Check::C4 => "compaction removed a marker too early",
+            } else if is_young(ctx, replica.partition, committed_log.count_below(gone.base)) {
+                violation!(ctx, replica, Check::C4 => "compaction removed a marker too early",
                     "removed the marker at offset {} within delete.retention.ms", gone.base);
             }
         }
@@ -218,7 +207,7 @@ impl Rule for DeleteHorizons {
 
     fn segment_cleaned(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         replica: ReplicaRef<'_>,
         event: &SegmentCleaned,
         _: &[Offset],
@@ -229,7 +218,7 @@ impl Rule for DeleteHorizons {
             };
             let first = *self.0.of(replica).entry(batch.base_offset()).or_insert(horizon);
             if first != horizon {
-                violation!(context, replica, Check::C4 => "compaction moved a tombstone's delete horizon",
+                violation!(ctx, replica, Check::C4 => "compaction moved a tombstone's delete horizon",
                     "moved the delete horizon of {} by {} ms", span(batch), horizon.0 - first.0);
             }
         }
@@ -245,7 +234,7 @@ impl Rule for LastProducerBatch {
 
     fn segment_cleaned(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         replica: ReplicaRef<'_>,
         event: &SegmentCleaned,
         _: &[Offset],
@@ -259,13 +248,13 @@ impl Rule for LastProducerBatch {
                     let mut newer = newer.iter().filter_map(|batch| batch.producer_info);
                     // A marker of the same epoch leaves the sequence numbers as they are.
                     newer.all(|next| next.producer() != gone.producer() || next.is_marker() && next.epoch == gone.epoch)
-                        && !is_expired(context.nodes, context.at.time, replica.partition, log, gone.producer)
+                        && !is_expired(ctx.nodes, ctx.at.time, replica.partition, log, gone.producer)
                 })
             };
             if let Some(last) = originals(log, gap).unwrap_or(&[]).iter().find(is_last)
                 && !replica.may_have_compacted(last.producer(), replica.partition.append_time(last))
             {
-                violation!(context, replica, Check::C5 => "compaction removed the newest batch of a producer",
+                violation!(ctx, replica, Check::C5 => "compaction removed the newest batch of a producer",
                     "removed the batch at offset {}, which is its producer's last", last.base);
             }
         }

@@ -33,7 +33,7 @@ impl Rule for Sequences {
         }
     }
 
-    fn committed(&mut self, context: &mut Context<'_>, leader: ReplicaRef<'_>, _: LeaderEpoch, indexes: &Range<usize>) {
+    fn committed(&mut self, ctx: &mut Context<'_>, leader: ReplicaRef<'_>, _: LeaderEpoch, indexes: &Range<usize>) {
         let (partition, batches) = (leader.partition, &leader.partition.committed_log.batches);
         let numbering = get_or_grow(&mut self.0, partition.index);
         for index in indexes.clone() {
@@ -53,22 +53,22 @@ impl Rule for Sequences {
                 .rfind(|batch| batch.producer() == Some(producer_info.producer));
             let has_forgotten = |slot: &usize| {
                 previous.is_some_and(|batch| {
-                    partition.was_reset_past(*slot, batch.base, context.at)
+                    partition.was_reset_past(*slot, batch.base, ctx.at)
                         || leader
                             .peer(*slot)
                             .may_have_compacted(batch.producer(), partition.append_time(batch))
                 })
             };
             let base = batches[index].base;
-            let append = partition.append_of(base, context.at);
+            let append = partition.append_of(base, ctx.at);
             if !has_forgotten(&leader.slot)
                 && !partition.leaders.get(&batches[index].epoch).is_some_and(has_forgotten)
-                && !append.is_some_and(|append| had_expired(context.nodes, partition, base, append.at))
+                && !append.is_some_and(|append| had_expired(ctx.nodes, partition, base, append.at))
             {
                 let ProducerInfo {
                     producer, epoch, first, ..
                 } = producer_info;
-                violation!(context, partition, check => category,
+                violation!(ctx, partition, check => category,
                     "offset {base} has producer id {producer}, producer epoch {epoch} and base sequence {first}");
             }
         }

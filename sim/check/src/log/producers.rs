@@ -21,11 +21,11 @@ pub(crate) struct LogStates;
 impl Rule for LogStates {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn role_changed(&mut self, context: &mut Context<'_>, replica: ReplicaRef<'_>, change: &RoleChange<'_>) {
-        self.state_rebuilt(context, replica, change.log);
+    fn role_changed(&mut self, ctx: &mut Context<'_>, replica: ReplicaRef<'_>, change: &RoleChange<'_>) {
+        self.state_rebuilt(ctx, replica, change.log);
     }
 
-    fn state_rebuilt(&mut self, context: &mut Context<'_>, replica: ReplicaRef<'_>, state: &LogState) {
+    fn state_rebuilt(&mut self, ctx: &mut Context<'_>, replica: ReplicaRef<'_>, state: &LogState) {
         let (partition, log, kept) = (replica.partition, &replica.replica_log, replica.replica_log.kept());
         let leads = replica.leading.is_some().then_some(replica.epoch);
         let LogState { mut epochs, producers } = replay(log.batches(), leads);
@@ -39,7 +39,7 @@ impl Rule for LogStates {
         begin_at(log.start, &mut epochs);
         // A log that was restarted empty has no entry for an earlier epoch.
         if state.epochs != epochs && !(kept.is_empty() && epochs.get(1..) == Some(&state.epochs)) {
-            return violation!(context, replica, Check::S3 => "a leader epoch cache does not match its log",
+            return violation!(ctx, replica, Check::S3 => "a leader epoch cache does not match its log",
                 "has the leader epoch cache {:?}, but its batches give {epochs:?}", state.epochs);
         }
         if state.producers == producers {
@@ -50,7 +50,7 @@ impl Rule for LogStates {
             && !context.nodes.has_new_log_dir_since(replica.node, 0)
             && !partition.is_cleaned;
         let remembered = if had_all { log.batches() } else { kept };
-        let may_forget = |id| is_expired(context.nodes, context.at.time, partition, remembered, id);
+        let may_forget = |id| is_expired(ctx.nodes, ctx.at.time, partition, remembered, id);
         // Whether the producer's state cannot be derived exactly: compaction removes the markers and empty batches of
         // transactions, and a marker outlives an expired state.
         let is_uncertain = |id| {
@@ -61,7 +61,7 @@ impl Rule for LogStates {
                 .rev()
                 .filter(|batch| batch.is_sent_by(id))
                 .take(REMEMBERED as usize);
-            has_markers && (partition.is_cleaned || partition.producers_expire_ms < context.at.time.0 / 1_000_000)
+            has_markers && (partition.is_cleaned || partition.producers_expire_ms < ctx.at.time.0 / 1_000_000)
                 || log.is_cleaned
                     && recent
                         .last()
@@ -71,12 +71,12 @@ impl Rule for LogStates {
         stated.retain(|state| !is_uncertain(state.producer_id));
         let may_forget = |id| is_uncertain(id) || may_forget(id);
         // A producer that expired and came back is known only by its later batches.
-        let expired = expired_until(context.nodes, context.at.time, partition);
+        let expired = expired_until(ctx.nodes, ctx.at.time, partition);
         let mut recent = remembered.to_vec();
         recent.retain(|batch| batch.timestamp.0 > expired);
         let known = replay(&recent, None).producers;
         if !is_valid_producer_state(&stated, &producers, &known, may_forget, log.batches()) {
-            violation!(context, replica, Check::S3 => "a producer state does not match its log",
+            violation!(ctx, replica, Check::S3 => "a producer state does not match its log",
                 "has the producer state {:?}, but its batches give {producers:?}", state.producers);
         }
     }
@@ -214,13 +214,13 @@ pub(crate) struct ProducerIds {
 impl Rule for ProducerIds {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, ctx: &mut Context<'_>, model: &Model, event: &Event) {
         let Event::ProducerIdAssigned(payload) = event else {
             return;
         };
         let (id, epoch) = (payload.producer_id, payload.producer_epoch);
-        let this = (context.node, context.nodes.incarnation(context.node));
-        let other = match model.wire.clients.is_transactional(context.node) {
+        let this = (ctx.node, ctx.nodes.incarnation(ctx.node));
+        let other = match model.wire.clients.is_transactional(ctx.node) {
             true => {
                 let other = self
                     .transactional
@@ -237,11 +237,10 @@ impl Rule for ProducerIds {
             }
         };
         if let Some((holder, before)) = other {
-            let (first, second) = (context.nodes.named(holder), context.name());
-            let classification =
-                model.excuse_at_coordinator(id, Harm::LostTransactionState.since(context.ago(slack::RECOVERY)));
+            let (first, second) = (ctx.nodes.named(holder), ctx.name());
+            let class = model.excuse_at_coordinator(id, Harm::LostTransactionState.since(ctx.ago(slack::RECOVERY)));
             let category = "a producer id and epoch were given twice";
-            context.finding(Check::S4, classification, category, &Notes::default(), || {
+            ctx.finding(Check::S4, class, category, &Notes::default(), || {
                 format!("{second} got producer id {id} with epoch {epoch}, which {first} had with epoch {before}")
             });
         }

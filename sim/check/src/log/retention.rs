@@ -24,13 +24,7 @@ pub(crate) struct RetentionLimits;
 impl Rule for RetentionLimits {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn start_raised(
-        &mut self,
-        context: &mut Context<'_>,
-        replica: ReplicaRef<'_>,
-        event: &LogStartRaised,
-        before: Offset,
-    ) {
+    fn start_raised(&mut self, ctx: &mut Context<'_>, replica: ReplicaRef<'_>, event: &LogStartRaised, before: Offset) {
         let &LogStartRaised { from, to, cause, .. } = event;
         let (partition, log, high_watermark) = (replica.partition, &replica.replica_log, replica.high_watermark);
         let (committed_log, guarantee) = (&partition.committed_log, &partition.guarantee);
@@ -38,7 +32,7 @@ impl Rule for RetentionLimits {
         let deleted = log.batches().get(first..next).unwrap_or(&[]);
         let keeps_ms = guarantee.retention_ms.get().unwrap_or(u64::MAX);
         let keeps_bytes = guarantee.retention_bytes.get();
-        let oldest = context.latest_wall().saturating_sub_unsigned(keeps_ms);
+        let oldest = ctx.latest_wall().saturating_sub_unsigned(keeps_ms);
         // A partly compacted batch may have an older timestamp than the original.
         let is_intact =
             |batch| !log.is_cleaned || log.shares(&committed_log.batches, next) && committed_log.is_intact(batch);
@@ -71,7 +65,7 @@ impl Rule for RetentionLimits {
             StartCause::Age | StartCause::Size => return,
         };
         let why = describe::deletion(cause);
-        violation!(context, replica, check => category,
+        violation!(ctx, replica, check => category,
             "moved its log start offset from {from} to {to} because of {why}, with high watermark {high_watermark}");
     }
 }
@@ -91,26 +85,26 @@ pub(crate) struct RetentionProgress {
 impl Rule for RetentionProgress {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, ctx: &mut Context<'_>, model: &Model, event: &Event) {
         if !matches!(event, Event::Branch(Branch::DeletionPutOff)) {
             return;
         }
-        let replicas = model.partitions.iter().flat_map(|of| of.live(context.nodes));
-        let now = context.at.time;
-        for replica in replicas.filter(|replica| replica.node == context.node) {
+        let replicas = model.partitions.iter().flat_map(|of| of.live(ctx.nodes));
+        let now = ctx.at.time;
+        for replica in replicas.filter(|replica| replica.node == ctx.node) {
             let (log, end) = (&replica.replica_log, replica.replica_log.oldest_end());
             let deferred = self.deferred.of(replica);
             deferred.take_if(|(at, end)| *end <= log.start || *at <= replica.end_lowered_at);
-            if end <= replica.high_watermark && have_expired(context, replica, log.oldest_segment(), now) {
+            if end <= replica.high_watermark && have_expired(ctx, replica, log.oldest_segment(), now) {
                 deferred.get_or_insert((now, end));
             }
         }
     }
 
-    fn calm_tick(&mut self, context: &mut Context<'_>, model: &Model, calm: Calm) {
+    fn calm_tick(&mut self, ctx: &mut Context<'_>, model: &Model, calm: Calm) {
         let config = &model.config;
         let budget = millis(config.log_initial_task_delay_ms) + millis(config.log_retention_check_interval_ms) * 2;
-        let (since, nodes) = (context.ago(budget), context.nodes);
+        let (since, nodes) = (ctx.ago(budget), ctx.nodes);
         if since < calm.since {
             return;
         }
@@ -124,7 +118,7 @@ impl Rule for RetentionProgress {
             // `retention.ms` may have been raised while the deletion waited.
             let is_still_due = |(at, end): &(SimTime, Offset)| {
                 let kept = replica.replica_log.kept();
-                have_expired(context, replica, &kept[..count_below(kept, *end)], *at)
+                have_expired(ctx, replica, &kept[..count_below(kept, *end)], *at)
             };
             let stuck = self
                 .deferred
@@ -132,9 +126,9 @@ impl Rule for RetentionProgress {
                 .filter(is_stuck)
                 .filter(is_still_due)
                 .map(|(_, end)| (TOO_OLD, end));
-            if let Some((category, end)) = stuck.or_else(|| overdue(context, replica, since)) {
+            if let Some((category, end)) = stuck.or_else(|| overdue(ctx, replica, since)) {
                 let (offsets, budget) = (describe::offsets(start, end.plus(-1)), show_seconds(budget));
-                violation!(context, replica, Check::L10 => category,
+                violation!(ctx, replica, Check::L10 => category,
                     "has not deleted {offsets} in {budget} without a fault");
             }
         }
@@ -144,7 +138,7 @@ impl Rule for RetentionProgress {
 const TOO_OLD: &str = "a log keeps what is older than retention.ms";
 
 /// If the oldest segment has been due for deletion ever since `since`, returns the reason and the segment's end offset.
-fn overdue(context: &Context<'_>, replica: ReplicaRef<'_>, since: SimTime) -> Option<(&'static str, Offset)> {
+fn overdue(ctx: &Context<'_>, replica: ReplicaRef<'_>, since: SimTime) -> Option<(&'static str, Offset)> {
     let (partition, log) = (replica.partition, &replica.replica_log);
     // Records committed after `since` may exceed the limits for a while.
     let (known, end) = (partition.committed_log.end_at(since), log.oldest_end());
@@ -163,7 +157,7 @@ fn overdue(context: &Context<'_>, replica: ReplicaRef<'_>, since: SimTime) -> Op
         true => &log.batches()[..count_below(log.batches(), end)],
         false => log.oldest_segment(),
     };
-    if have_expired(context, replica, deciding, since) {
+    if have_expired(ctx, replica, deciding, since) {
         return Some((TOO_OLD, end));
     }
     let keeps = partition.guarantee.retention_bytes.get()?;
@@ -171,9 +165,9 @@ fn overdue(context: &Context<'_>, replica: ReplicaRef<'_>, since: SimTime) -> Op
 }
 
 /// Whether all of these batches were older than `retention.ms` at that time.
-fn have_expired(context: &Context<'_>, replica: ReplicaRef<'_>, batches: &[Batch], at: SimTime) -> bool {
+fn have_expired(ctx: &Context<'_>, replica: ReplicaRef<'_>, batches: &[Batch], at: SimTime) -> bool {
     replica.partition.guarantee.retention_ms.get().is_some_and(|keeps| {
-        let oldest = context.earliest_wall(replica.node, at).saturating_sub_unsigned(keeps);
+        let oldest = ctx.earliest_wall(replica.node, at).saturating_sub_unsigned(keeps);
         batches.iter().rev().all(|batch| batch.timestamp.0 < oldest)
     })
 }
@@ -185,26 +179,26 @@ pub(crate) struct Deletions;
 impl Rule for Deletions {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, ctx: &mut Context<'_>, model: &Model, event: &Event) {
         // A replica that has just started may not know its leader's log start offset yet.
         if let Event::RecordsDeleted(payload) = event
-            && context.is_overdue(Deadline::recovery(Scope::Servers, Excuses::AnyFault, slack::PROGRESS))
+            && ctx.is_overdue(Deadline::recovery(Scope::Servers, Excuses::AnyFault, slack::PROGRESS))
             && let Some(partition) = model.find(payload.partition)
-            && let mut in_sync = partition.live(context.nodes).filter(|replica| replica.is_in_sync())
+            && let mut in_sync = partition.live(ctx.nodes).filter(|replica| replica.is_in_sync())
             && let Some(replica) = in_sync.find(|replica| replica.replica_log.start < payload.low_watermark)
         {
-            let (leader, start, to) = (context.name(), replica.replica_log.start, payload.low_watermark);
-            violation!(context, replica, Check::L10 => "records were reported as deleted but a replica still has them",
+            let (leader, start, to) = (ctx.name(), replica.replica_log.start, payload.low_watermark);
+            violation!(ctx, replica, Check::L10 => "records were reported as deleted but a replica still has them",
                 "has log start offset {start}, but {leader} answered DeleteRecords with low watermark {to}");
         }
     }
 
-    fn finish(&mut self, context: &mut Context<'_>, model: &Model, end: &Finish<'_>) {
+    fn finish(&mut self, ctx: &mut Context<'_>, model: &Model, end: &Finish<'_>) {
         for partition in model.partitions.iter().filter(|of| end.settled && of.deleted.is_some()) {
-            let knows = |node| context.nodes.is_awake(node) && !model.wire.applied.is_behind(context, node);
+            let knows = |node| ctx.nodes.is_awake(node) && !model.wire.applied.is_behind(ctx, node);
             let mut replicas = (0..partition.replicas.len()).map(|slot| partition.replica(slot));
             if let Some(replica) = replicas.find(|of| end.logs.contains(&(of.node, partition.id)) && knows(of.node)) {
-                violation!(context, replica, Check::L10 => "the log of a deleted topic stays on a disk",
+                violation!(ctx, replica, Check::L10 => "the log of a deleted topic stays on a disk",
                     "still has its files, although the topic was deleted");
             }
         }

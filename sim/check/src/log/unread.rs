@@ -26,14 +26,14 @@ pub(crate) struct DeletedUnread {
 impl Rule for DeletedUnread {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn polled(&mut self, context: &mut Context<'_>, _: &Model, records: &[PolledRecord], poll: &Poll) {
+    fn polled(&mut self, ctx: &mut Context<'_>, _: &Model, records: &[PolledRecord], poll: &Poll) {
         let polled = get_or_grow(&mut self.polled, poll.partition)
-            .entry(context.node)
+            .entry(ctx.node)
             .or_default();
         *polled = records.last().map_or(*polled, |last| last.offset.next().max(*polled));
     }
 
-    fn position_reset(&mut self, context: &mut Context<'_>, model: &Model, event: &PositionReset) {
+    fn position_reset(&mut self, ctx: &mut Context<'_>, model: &Model, event: &PositionReset) {
         let Some(partition) = model.find(event.partition).filter(|of| of.deleted_below > Offset::ZERO) else {
             return;
         };
@@ -43,16 +43,15 @@ impl Rule for DeletedUnread {
             (ResetCause::NoPosition, _) if partition.listed.iter().any(is_earliest) => {
                 // An earlier run of this consumer, or another member of its group, may have read some records without
                 // committing.
-                let group = group_of(&model.contract, context.node);
-                let is_peer =
-                    |node| node == context.node || group.is_some() && group_of(&model.contract, node) == group;
+                let group = group_of(&model.contract, ctx.node);
+                let is_peer = |node| node == ctx.node || group.is_some() && group_of(&model.contract, node) == group;
                 let polled = get_or_grow(&mut self.polled, partition.index).iter();
                 let of_peers = polled.filter_map(|(node, offset)| is_peer(*node).then_some(*offset));
                 of_peers.max().unwrap_or_default()
             }
             _ => return,
         };
-        report(context, partition, from, event.to, model.reads.isolation(context.node));
+        report(ctx, partition, from, event.to, model.reads.isolation(ctx.node));
     }
 }
 
@@ -64,7 +63,7 @@ fn group_of(contract: &Contract, node: NodeId) -> Option<&str> {
 }
 
 /// Reports the deleted records from offset `from` on, which the context's consumer skips to continue at `to`.
-fn report(context: &mut Context<'_>, partition: &Partition, from: Offset, to: Offset, isolation: IsolationLevel) {
+fn report(ctx: &mut Context<'_>, partition: &Partition, from: Offset, to: Offset, isolation: IsolationLevel) {
     let start = partition.deleted_below;
     let deleted = (from.0..).zip(partition.committed_log.records.between(from, start));
     let unread = deleted.filter(|(_, record)| record.is_for_programs(isolation));
@@ -72,13 +71,9 @@ fn report(context: &mut Context<'_>, partition: &Partition, from: Offset, to: Of
         return;
     };
     let (_, count) = count_records(unread.clone().map(|(_, record)| record));
-    let (node, label, classification) = (
-        context.name(),
-        &partition.label,
-        Clause::DeletionIgnoresConsumers.into(),
-    );
-    let (nodes, category) = (context.nodes, "records were deleted before a consumer had read them");
-    context.counted_finding(Check::DeletedUnread, classification, category, &partition.notes, count, || {
+    let (node, label, class) = (ctx.name(), &partition.label, Clause::DeletionIgnoresConsumers.into());
+    let (nodes, category) = (ctx.nodes, "records were deleted before a consumer had read them");
+    ctx.counted_finding(Check::DeletedUnread, class, category, &partition.notes, count, || {
         let records = counted(unread.count() as u64, "record");
         let cause = old_timestamps(nodes, partition, Offset(first)).unwrap_or_default();
         format!("{label}: {node} missed {records} between offset {first} and the log start offset {start}, and continues at {to}{cause}")

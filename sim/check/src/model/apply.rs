@@ -15,27 +15,27 @@ impl Model {
     /// Applies an event of the context's node. If the change [is implied](Change::is_implied), the caller must apply
     /// the event again.
     #[inline(always)]
-    pub fn apply<'a>(&mut self, context: &Context<'_>, event: &'a Event) -> Change<'a> {
+    pub fn apply<'a>(&mut self, ctx: &Context<'_>, event: &'a Event) -> Change<'a> {
         // Expands to an update of the node's replica of the event's partition.
         macro_rules! replica {
             ($fact:ident, $update:ident) => {
-                self.update_replica(context, $fact.partition, |partition, slot| {
-                    partition.$update(context, slot, $fact)
+                self.update_replica(ctx, $fact.partition, |partition, slot| {
+                    partition.$update(ctx, slot, $fact)
                 })
             };
         }
         let quorum = &mut self.quorum;
         match event {
-            Event::LogRecovered(payload) if payload.partition == METADATA => quorum.restart(context, Some(payload)),
-            Event::Appended(payload) if payload.partition == METADATA => quorum.apply(context, event),
-            Event::Truncated(payload) if payload.partition == METADATA => quorum.apply(context, event),
-            Event::Flushed(payload) if payload.partition == METADATA => quorum.apply(context, event),
-            Event::HighWatermarkChanged(payload) if payload.partition == METADATA => quorum.apply(context, event),
+            Event::LogRecovered(payload) if payload.partition == METADATA => quorum.restart(ctx, Some(payload)),
+            Event::Appended(payload) if payload.partition == METADATA => quorum.apply(ctx, event),
+            Event::Truncated(payload) if payload.partition == METADATA => quorum.apply(ctx, event),
+            Event::Flushed(payload) if payload.partition == METADATA => quorum.apply(ctx, event),
+            Event::HighWatermarkChanged(payload) if payload.partition == METADATA => quorum.apply(ctx, event),
             Event::LogStateRebuilt(payload) if payload.partition == METADATA => Change::None,
             Event::SegmentBegun(payload) if payload.partition == METADATA => Change::None,
             Event::FollowerFetched(payload) if payload.partition == METADATA => Change::None,
             Event::QuorumRoleChanged(_) | Event::VoteStored(_) | Event::VoteGranted(_) | Event::MetadataApplied(_) => {
-                quorum.apply(context, event)
+                quorum.apply(ctx, event)
             }
 
             // Every node traces these metadata events, and only the first to do so changes the model.
@@ -60,11 +60,11 @@ impl Model {
             }),
             Event::TopicDeleted(payload) => {
                 let repeated = quorum.repeated(payload.offset, payload);
-                repeated.unwrap_or_else(|| self.delete_topic(context.at, payload.topic))
+                repeated.unwrap_or_else(|| self.delete_topic(ctx.at, payload.topic))
             }
             Event::BrokerChanged(payload) => {
                 let repeated = quorum.repeated(payload.offset, payload);
-                repeated.unwrap_or_else(|| self.register(context.at, payload))
+                repeated.unwrap_or_else(|| self.register(ctx.at, payload))
             }
             Event::BrokerUnregistered(payload) => quorum
                 .repeated(payload.offset, payload)
@@ -74,21 +74,21 @@ impl Model {
                 Change::None
             }
             Event::PartitionChanged(payload) => quorum.repeated(payload.offset, payload).unwrap_or_else(|| {
-                self.count_recreated(context, payload.partition);
+                self.count_recreated(ctx, payload.partition);
                 let partition = self.partition(payload.partition);
-                Change::Partition(partition.index, payload, partition.set_state(context, payload))
+                Change::Partition(partition.index, payload, partition.set_state(ctx, payload))
             }),
 
             Event::LogRecovered(payload) => {
                 let partition = self.partition(payload.partition);
-                let slot = partition.slot(context.node);
-                Change::Replica(partition.index, slot, partition.restart(context, slot, Some(payload)))
+                let slot = partition.slot(ctx.node);
+                Change::Replica(partition.index, slot, partition.restart(ctx, slot, Some(payload)))
             }
             // The removal may concern files that the node has not opened since its restart.
             Event::ReplicaRemoved(payload) => {
                 let partition = self.partition(payload.partition);
-                let slot = partition.slot(context.node);
-                partition.remove_replica(context, slot);
+                let slot = partition.slot(ctx.node);
+                partition.remove_replica(ctx, slot);
                 Change::Replica(partition.index, slot, Update::Removed)
             }
             Event::Appended(payload) => replica!(payload, append),
@@ -101,9 +101,9 @@ impl Model {
             Event::LogWentOffline(payload) => replica!(payload, go_offline),
             Event::BecameLeader(payload) => {
                 let index = self.partition_index(payload.partition);
-                self.ever_led.entry(context.node).or_default().insert(index);
+                self.ever_led.entry(ctx.node).or_default().insert(index);
                 let change = replica!(payload, lead);
-                self.committed_log_changed(context, index);
+                self.committed_log_changed(ctx, index);
                 // Assess losses now, because the new leader acts on its log in this same step.
                 self.assess_losses(u64::MAX);
                 change
@@ -114,7 +114,7 @@ impl Model {
                     self.partition_index(payload.partition),
                     replica!(payload, set_high_watermark),
                 );
-                self.committed_log_changed(context, index);
+                self.committed_log_changed(ctx, index);
                 change
             }
             Event::FollowerFetched(payload) => replica!(payload, record_fetch),
@@ -123,10 +123,10 @@ impl Model {
             Event::IsrProposalRejected(payload) => replica!(payload, withdraw_proposal),
             Event::ProduceAnswered(payload) => replica!(payload, record_response),
             Event::LogStateRebuilt(payload) => {
-                self.update_replica(context, payload.partition, |_, _| Update::StateRebuilt(&payload.log))
+                self.update_replica(ctx, payload.partition, |_, _| Update::StateRebuilt(&payload.log))
             }
-            Event::OffsetListed(payload) => self.update_replica(context, payload.partition, |partition, _| {
-                let (at, spec, offset) = (context.at, payload.spec, payload.offset);
+            Event::OffsetListed(payload) => self.update_replica(ctx, payload.partition, |partition, _| {
+                let (at, spec, offset) = (ctx.at, payload.spec, payload.offset);
                 partition.listed.push(ListedOffset { at, spec, offset });
                 Update::None
             }),
@@ -135,30 +135,30 @@ impl Model {
     }
 
     #[inline]
-    fn committed_log_changed(&mut self, context: &Context<'_>, index: usize) {
+    fn committed_log_changed(&mut self, ctx: &Context<'_>, index: usize) {
         let partition = &self.partitions[index];
         if !partition.committed_log.newly_lost.is_empty() {
-            self.unassessed.push((context.at, index));
+            self.unassessed.push((ctx.at, index));
             if let Some(lost) = partition
                 .committed_log
                 .lost_versions
                 .last()
-                .filter(|lost| lost.at == context.at)
+                .filter(|lost| lost.at == ctx.at)
             {
-                self.rewind_groups(context.at.time, partition.id, lost.base);
+                self.rewind_groups(ctx.at.time, partition.id, lost.base);
             }
         }
         if self.partitions[index].is_internal {
-            self.serve_commits(context.at.time, index);
+            self.serve_commits(ctx.at.time, index);
         }
     }
 
     /// Applies a response that the context's node received.
     #[inline]
-    pub fn apply_response(&mut self, context: &Context<'_>, server: NodeId, response: &Response) {
-        let (node, now) = (context.node, context.at.time);
+    pub fn apply_response(&mut self, ctx: &Context<'_>, server: NodeId, response: &Response) {
+        let (node, now) = (ctx.node, ctx.at.time);
         match response {
-            Response::Produce(body) => self.note_refused_sequences(context, server, body),
+            Response::Produce(body) => self.note_refused_sequences(ctx, server, body),
             Response::Metadata(body) if !self.deleted.is_empty() => {
                 for id in body
                     .topics
@@ -199,16 +199,16 @@ impl Model {
     #[inline(always)]
     fn update_replica<'a>(
         &mut self,
-        context: &Context<'_>,
+        ctx: &Context<'_>,
         id: TopicPartition,
         update: impl FnOnce(&mut Partition, usize) -> Update<'a>,
     ) -> Change<'a> {
         let index = self.partition_index(id);
         let partition = &mut self.partitions[index];
-        let slot = partition.slot(context.node);
-        match partition.replicas[slot].replica_log.incarnation == context.nodes.incarnation(context.node) {
+        let slot = partition.slot(ctx.node);
+        match partition.replicas[slot].replica_log.incarnation == ctx.nodes.incarnation(ctx.node) {
             true => Change::Replica(index, slot, update(partition, slot)),
-            false => Change::Replica(index, slot, partition.restart(context, slot, None)),
+            false => Change::Replica(index, slot, partition.restart(ctx, slot, None)),
         }
     }
 

@@ -19,22 +19,17 @@ use crate::verdict::{Clause, Weakness};
 
 impl<'a> Partition {
     /// Applies the opening of the log after a restart. There is no recovery event if the log has no files.
-    pub(super) fn restart(
-        &mut self,
-        context: &Context<'_>,
-        slot: usize,
-        event: Option<&'a LogRecovered>,
-    ) -> Update<'a> {
-        let (nodes, now) = (context.nodes, context.at.time);
+    pub(super) fn restart(&mut self, ctx: &Context<'_>, slot: usize, event: Option<&'a LogRecovered>) -> Update<'a> {
+        let (nodes, now) = (ctx.nodes, ctx.at.time);
         self.keep_uncommitted(slot);
         self.replicas[slot].has_new_log_dir = self.has_new_log_dir(slot, nodes);
         let replica = &mut self.replicas[slot];
         // Skip incarnations that ended before they opened the log.
         let incarnation = replica.replica_log.incarnation;
         let restart = Restart {
-            log: recovery::recover(context, &mut replica.replica_log, &mut self.notes, event),
-            ended: nodes.end_of_incarnation(context.node, incarnation).unwrap_or_default(),
-            was_stopped: nodes.was_stopped(context.node) && incarnation + 1 == nodes.incarnation(context.node),
+            log: recovery::recover(ctx, &mut replica.replica_log, &mut self.notes, event),
+            ended: nodes.end_of_incarnation(ctx.node, incarnation).unwrap_or_default(),
+            was_stopped: nodes.was_stopped(ctx.node) && incarnation + 1 == nodes.incarnation(ctx.node),
             epoch: replace(&mut replica.epoch, LeaderEpoch::NONE),
             high_watermark: take(&mut replica.high_watermark),
             history: replace(&mut replica.history, WatermarkHistory::since(now)),
@@ -54,19 +49,19 @@ impl<'a> Partition {
         replica.replica_log.regain(&self.committed_log.batches);
         if let Some(base) = restart.log.foreign.filter(|_| restart.log.has_stale_segment) {
             let stale = Harm::StaleRecords.since(now).over(base..replica.replica_log.end());
-            self.record_damage(Weakness::StaleSegment, stale.node(context.node));
+            self.record_damage(Weakness::StaleSegment, stale.node(ctx.node));
         }
         self.losses.extend(restart.log.lost_from.map(|from| Loss {
             failed_at: restart.ended,
-            at: context.at,
+            at: ctx.at,
             slot,
             from,
         }));
-        self.note_shortened(context, slot);
+        self.note_shortened(ctx, slot);
         Update::Restarted(Box::new(restart))
     }
 
-    pub(super) fn append(&mut self, context: &Context<'_>, slot: usize, event: &'a Appended) -> Update<'a> {
+    pub(super) fn append(&mut self, ctx: &Context<'_>, slot: usize, event: &'a Appended) -> Update<'a> {
         let (role, batch) = (event.role, &event.batch);
         let leader = self.leaders.get(&self.replicas[slot].epoch).copied();
         let source = leader.map(|leader| &self.replicas[leader].replica_log);
@@ -92,7 +87,7 @@ impl<'a> Partition {
             let missed = Harm::MissedMarker
                 .ongoing()
                 .at(batch.base_offset())
-                .node(context.node)
+                .node(ctx.node)
                 .producer(batch.producer_id());
             self.damage_mut(missed)
                 .for_each(|extent| extent.offsets.end = batch.next_offset());
@@ -100,8 +95,8 @@ impl<'a> Partition {
         if is_copy && let Some(originals) = self.originals_of(batch) {
             self.replicas[slot].replica_log.append_originals(originals.as_slice());
             self.replicas[slot].replica_log.is_cleaned = true;
-            self.note_missed_markers(context, slot, batch, &originals);
-            change.compacted = Some(self.committed_log.compact(context.at.time, batch, Offset::ZERO));
+            self.note_missed_markers(ctx, slot, batch, &originals);
+            change.compacted = Some(self.committed_log.compact(ctx.at.time, batch, Offset::ZERO));
             return Update::Appended(change);
         }
         // A follower's batch usually shares its buffer with the leader's, whose checksum is already known.
@@ -114,11 +109,11 @@ impl<'a> Partition {
             replica.replica_log.forget_records(&self.committed_log.batches);
         } else {
             if let Some(leading) = &mut replica.leading {
-                leading.appends.push((batch.base_offset(), context.at.time));
+                leading.appends.push((batch.base_offset(), ctx.at.time));
             }
             self.leaders.entry(batch.leader_epoch()).or_insert(slot);
             self.leader_appends.push(LeaderAppend {
-                at: context.at,
+                at: ctx.at,
                 slot: slot as u32,
                 epoch: batch.leader_epoch(),
                 base: batch.base_offset(),
@@ -146,7 +141,7 @@ impl<'a> Partition {
 
     /// Records damage if a follower copied a cleaned batch that lacks a marker, while it has records of that marker's
     /// transaction.
-    fn note_missed_markers(&mut self, context: &Context<'_>, slot: usize, batch: &RecordBatch, originals: &[Batch]) {
+    fn note_missed_markers(&mut self, ctx: &Context<'_>, slot: usize, batch: &RecordBatch, originals: &[Batch]) {
         if batch.end_txn_marker().is_some() || self.committed_log.transactions.is_empty() {
             return;
         }
@@ -165,21 +160,21 @@ impl<'a> Partition {
                     .span_at(producer_info.producer, marker.base)
                 && span.batches.iter().any(has)
             {
-                let extent = Harm::MissedMarker.since(context.at.time).over(span.first..NO_END);
-                self.record_damage(Clause::MissedMarker, extent.producer(span.producer).node(context.node));
+                let extent = Harm::MissedMarker.since(ctx.at.time).over(span.first..NO_END);
+                self.record_damage(Clause::MissedMarker, extent.producer(span.producer).node(ctx.node));
             }
         }
     }
 
     /// Updates missed-marker damage after a truncation. The log may have lost the later marker that made up for the
     /// missed one, or the whole transaction.
-    pub(super) fn note_shortened(&mut self, context: &Context<'_>, slot: usize) {
+    pub(super) fn note_shortened(&mut self, ctx: &Context<'_>, slot: usize) {
         let end = self.replicas[slot].replica_log.end();
         self.replicas[slot].gaps.retain(|gap| gap.end <= end);
-        for extent in self.damage_mut(Harm::MissedMarker.ongoing().node(context.node).over(end..NO_END)) {
+        for extent in self.damage_mut(Harm::MissedMarker.ongoing().node(ctx.node).over(end..NO_END)) {
             match extent.offsets.start < end {
                 true => extent.offsets.end = NO_END,
-                false => extent.until = context.at.time,
+                false => extent.until = ctx.at.time,
             }
         }
     }
@@ -192,7 +187,7 @@ impl<'a> Partition {
         (originals[0].epoch == batch.leader_epoch()).then(|| originals.to_vec())
     }
 
-    pub(super) fn truncate(&mut self, context: &Context<'_>, slot: usize, event: &'a Truncated) -> Update<'a> {
+    pub(super) fn truncate(&mut self, ctx: &Context<'_>, slot: usize, event: &'a Truncated) -> Update<'a> {
         let (to, epoch, cause) = (event.to, event.leader_epoch, event.cause);
         self.keep_uncommitted(slot);
         let replica = &mut self.replicas[slot];
@@ -204,22 +199,22 @@ impl<'a> Partition {
         // A follower that shares nothing with its leader starts over at the leader's log start offset or its own.
         if cause == TruncationCause::OutOfRange && (to > from || to <= self.deleted_below) {
             replica.replica_log.reset_to(to, &self.committed_log.batches);
-            self.log_resets.push((context.at, slot, to));
+            self.log_resets.push((ctx.at, slot, to));
         }
         let removed_committed = replica.replica_log.truncate(to) < held;
         replica.replica_log.start = replica.replica_log.start.min(to);
         replica.high_watermark = replica.high_watermark.min(to);
         replica.history.truncate(to);
-        (replica.active, replica.end_lowered_at, replica.cut) = (None, context.at.time, context.at.time);
+        (replica.active, replica.end_lowered_at, replica.cut) = (None, ctx.at.time, ctx.at.time);
         if replica.replica_log.start == to {
             self.skip_deleted(slot, to);
         }
-        context.note(&mut self.notes, NoteKind::Truncated { from, to, epoch, cause });
-        for stale in self.damage_mut(Harm::StaleRecords.over(to..NO_END).node(context.node)) {
+        ctx.note(&mut self.notes, NoteKind::Truncated { from, to, epoch, cause });
+        for stale in self.damage_mut(Harm::StaleRecords.over(to..NO_END).node(ctx.node)) {
             stale.offsets.end = to;
         }
-        self.repair_stale_epochs(context, slot, to);
-        self.note_shortened(context, slot);
+        self.repair_stale_epochs(ctx, slot, to);
+        self.note_shortened(ctx, slot);
         Update::Truncated(Truncation {
             event,
             from,
@@ -251,19 +246,19 @@ impl<'a> Partition {
         Update::None
     }
 
-    pub(super) fn go_offline(&mut self, context: &Context<'_>, slot: usize, _: &LogWentOffline) -> Update<'a> {
+    pub(super) fn go_offline(&mut self, ctx: &Context<'_>, slot: usize, _: &LogWentOffline) -> Update<'a> {
         self.replicas[slot].replica_log.offline = true;
-        context.note(&mut self.notes, NoteKind::WentOffline);
+        ctx.note(&mut self.notes, NoteKind::WentOffline);
         Update::None
     }
 
-    pub(super) fn raise_start(&mut self, context: &Context<'_>, slot: usize, event: &'a LogStartRaised) -> Update<'a> {
+    pub(super) fn raise_start(&mut self, ctx: &Context<'_>, slot: usize, event: &'a LogStartRaised) -> Update<'a> {
         let &LogStartRaised { from, to, cause, .. } = event;
         let start = to.min(self.committed_log.end());
         if start > self.committed_log.start && !self.replica(slot).holds_lost_records() {
-            self.committed_log.set_start(context.at.time, start);
+            self.committed_log.set_start(ctx.at.time, start);
             self.deletions.push(Deletion {
-                at: context.at,
+                at: ctx.at,
                 start,
                 was_requested: cause == StartCause::Request,
             });
@@ -273,18 +268,13 @@ impl<'a> Partition {
             replica.start_as_leader = Some((replica.epoch, to));
         }
         let replica_log = &mut replica.replica_log;
-        replica_log.start_raised = context.at.time;
+        replica_log.start_raised = ctx.at.time;
         self.deleted_below = self.deleted_below.max(to);
-        context.note(&mut self.notes, NoteKind::StartRaised { from, to });
+        ctx.note(&mut self.notes, NoteKind::StartRaised { from, to });
         Update::StartRaised(event, replace(&mut replica_log.start, to))
     }
 
-    pub(super) fn clean_segment(
-        &mut self,
-        context: &Context<'_>,
-        slot: usize,
-        event: &'a SegmentCleaned,
-    ) -> Update<'a> {
+    pub(super) fn clean_segment(&mut self, ctx: &Context<'_>, slot: usize, event: &'a SegmentCleaned) -> Update<'a> {
         let is_stale = self.replica(slot).holds_lost_records();
         let replica = &mut self.replicas[slot];
         (self.is_cleaned, replica.replica_log.is_cleaned) = (true, true);
@@ -299,7 +289,7 @@ impl<'a> Partition {
             if !is_stale {
                 removed.extend(
                     self.committed_log
-                        .compact(context.at.time, batch, replica.replica_log.start),
+                        .compact(ctx.at.time, batch, replica.replica_log.start),
                 );
             }
             // Below its log start offset, a replica's records may differ from the committed ones.

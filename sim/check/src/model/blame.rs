@@ -45,9 +45,9 @@ pub(crate) fn cause_of_committed_loss(
     nodes: &Nodes,
     leader: usize,
     (batch, commit): (&Batch, Commit),
-    classification: &Classification,
+    class: &Classification,
 ) -> Cause {
-    match classification {
+    match class {
         Classification::Allowed(..) => {}
         Classification::Weakness(_) => return Cause::KafkaWeakness,
         Classification::Violation | Classification::Unknown(_) => return Cause::Unexplained,
@@ -62,7 +62,7 @@ pub(crate) fn cause_of_committed_loss(
             .isr
             .iter()
             .any(|slot| partition.has_bad_disk(nodes, slot, batch))
-    } else if let Some(election) = cause_of_election(classification) {
+    } else if let Some(election) = cause_of_election(class) {
         return election;
     } else {
         partition.has_bad_disk(nodes, leader, batch)

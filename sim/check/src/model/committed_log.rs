@@ -58,7 +58,7 @@ pub(crate) struct CommittedLog {
 
 pub(super) struct LostBatch {
     pub batch: Batch,
-    pub classification: Classification,
+    pub class: Classification,
     /// The offset and time at which the log was cut.
     pub cut: (Offset, SimTime),
 }
@@ -270,11 +270,11 @@ impl CommittedLog {
     ) {
         let (classifications, causes): (Vec<Classification>, Vec<Cause>) = blame.into_iter().unzip();
         let base = self.batches[first].base;
-        for (batch, classification) in self.batches[first..].iter().zip(&classifications) {
+        for (batch, class) in self.batches[first..].iter().zip(&classifications) {
             let cut = (base, at.time);
             self.newly_lost.push(LostBatch {
                 batch: batch.clone(),
-                classification: classification.clone(),
+                class: class.clone(),
                 cut,
             });
         }
@@ -304,7 +304,7 @@ impl CommittedLog {
 
     /// Records that a leader from outside the ISR started with everything committed so far. Its predecessor may still
     /// commit batches that the new leader lacks.
-    pub fn abandon(&mut self, classification: Classification, at: At, epoch: LeaderEpoch) {
+    pub fn abandon(&mut self, class: Classification, at: At, epoch: LeaderEpoch) {
         let version = LostVersion {
             first: self.batches.len(),
             base: self.end(),
@@ -318,7 +318,7 @@ impl CommittedLog {
             epoch,
             notes: Vec::new(),
         };
-        self.abandoned.push((version, classification));
+        self.abandoned.push((version, class));
         self.floor = self.floor.max(epoch);
     }
 
@@ -348,12 +348,12 @@ impl CommittedLog {
     pub fn freeze_lost(&mut self, at: At, batch: Batch, content: Option<&RecordBatch>) {
         let index = self.lost_versions.partition_point(|lost| lost.at < at);
         let abandoned = self.abandoned.iter().position(|(version, _)| version.at == at);
-        let (begun, classification) = abandoned.map(|found| self.abandoned.remove(found)).unzip();
+        let (begun, class) = abandoned.map(|found| self.abandoned.remove(found)).unzip();
         self.lost_versions.splice(index..index, begun);
         let Some(version) = self.lost_versions.get_mut(index) else {
             return;
         };
-        let Some(classification) = classification.or_else(|| version.classifications.last().cloned()) else {
+        let Some(class) = class.or_else(|| version.classifications.last().cloned()) else {
             return;
         };
         version.records.append(&batch, |records| {
@@ -367,12 +367,12 @@ impl CommittedLog {
         let cut = (version.base, at.time);
         self.newly_lost.push(LostBatch {
             batch: batch.clone(),
-            classification: classification.clone(),
+            class: class.clone(),
             cut,
         });
         self.ever_end = self.ever_end.max(batch.next);
         version.batches.push(batch);
-        version.classifications.push(classification);
+        version.classifications.push(class);
     }
 
     /// Marks the records from `start` on that a cleaned batch lacks as removed. Returns those that no replica had
@@ -435,7 +435,7 @@ impl LostVersion {
     /// Why the record at `offset` was lost.
     pub fn cause(&self, offset: Offset) -> Cause {
         let cause = self.causes.get(count_below(&self.batches, offset)).copied();
-        let election = || cause_of_election(self.classification(offset));
+        let election = || cause_of_election(self.class(offset));
         cause
             .or_else(election)
             .or(self.causes.last().copied())
@@ -443,14 +443,14 @@ impl LostVersion {
     }
 
     /// The classification of the loss of the record at `offset`.
-    pub fn classification(&self, offset: Offset) -> &Classification {
+    pub fn class(&self, offset: Offset) -> &Classification {
         &self.classifications[count_below(&self.batches, offset).min(self.classifications.len() - 1)]
     }
 }
 
 /// The kind of unclean election that a loss's classification names, if any.
-pub(super) fn cause_of_election(classification: &Classification) -> Option<Cause> {
-    match classification {
+pub(super) fn cause_of_election(class: &Classification) -> Option<Cause> {
+    match class {
         Classification::Allowed(Clause::UncleanElection, _) => Some(Cause::UncleanElection),
         Classification::Allowed(Clause::ForcedElection, _) => Some(Cause::ForcedElection),
         _ => None,

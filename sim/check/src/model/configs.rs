@@ -160,14 +160,14 @@ impl Model {
     }
 
     /// Switches partitions to their new guarantees once every running broker has applied the configs.
-    pub fn adopt_configs(&mut self, context: &Context<'_>) {
-        let lags = |broker| context.nodes.is_up(broker) && !self.wire.applied.is_current(context, broker);
+    pub fn adopt_configs(&mut self, ctx: &Context<'_>) {
+        let lags = |broker| ctx.nodes.is_up(broker) && !self.wire.applied.is_current(ctx, broker);
         if self.configs.changing.is_empty() || self.brokers.keys().copied().any(lags) {
             return;
         }
         for partition in self.partitions.iter_mut() {
             if let Some(new) = self.configs.changing.get(&partition.id.topic) {
-                partition.guarantee = partition.guarantee.after_change_to(new, context.at.time);
+                partition.guarantee = partition.guarantee.after_change_to(new, ctx.at.time);
                 partition.guarantee.may_elect_unclean &= new.may_elect_unclean || partition.unclean_pending;
             }
         }

@@ -35,8 +35,8 @@ pub(crate) struct Context<'a> {
 impl NodeName<'_> {
     /// Reports a violation by this node. `did` continues a sentence that starts with its name.
     #[cold]
-    pub fn violation(self, context: &mut Context<'_>, check: Check, category: &str, did: impl FnOnce() -> String) {
-        context.bare_violation(check, category, || format!("{self} {}", did()));
+    pub fn violation(self, ctx: &mut Context<'_>, check: Check, category: &str, did: impl FnOnce() -> String) {
+        ctx.bare_violation(check, category, || format!("{self} {}", did()));
     }
 }
 
@@ -93,14 +93,14 @@ impl<'a> Context<'a> {
     pub fn finding<E: Into<Evidence>>(
         &mut self,
         check: Check,
-        classification: Classification,
+        class: Classification,
         category: &str,
         notes: &Notes,
         evidence: impl FnOnce() -> E,
     ) {
         self.report(
             check,
-            classification,
+            class,
             category,
             notes,
             Count::ONE,
@@ -128,20 +128,13 @@ impl<'a> Context<'a> {
     pub fn counted_finding<E: Into<Evidence>>(
         &mut self,
         check: Check,
-        classification: Classification,
+        class: Classification,
         category: &str,
         notes: &Notes,
         count: Count,
         evidence: impl FnOnce() -> E,
     ) {
-        self.report(
-            check,
-            classification,
-            category,
-            notes,
-            count,
-            Box::new(|| evidence().into()),
-        );
+        self.report(check, class, category, notes, count, Box::new(|| evidence().into()));
     }
 
     /// The body of [`Context::counted_finding`]. It is not generic, because each of the many callers would get a copy.
@@ -149,20 +142,20 @@ impl<'a> Context<'a> {
     fn report(
         &mut self,
         check: Check,
-        classification: Classification,
+        class: Classification,
         category: &str,
         notes: &Notes,
         count: Count,
         evidence: Box<dyn FnOnce() -> Evidence + '_>,
     ) {
         let (at, nodes) = (self.at, self.nodes);
-        let classification = match notes.explained {
-            Some((weakness, checks)) if classification == Classification::Violation && checks.contains(&check) => {
+        let class = match notes.explained {
+            Some((weakness, checks)) if class == Classification::Violation && checks.contains(&check) => {
                 weakness.into()
             }
-            _ => classification,
+            _ => class,
         };
-        self.report_described(check, &classification, category, count, |_, pending_witnesses| {
+        self.report_described(check, &class, category, count, |_, pending_witnesses| {
             let mut evidence = evidence();
             pending_witnesses.extend(evidence.take_pending_witness(check, at));
             Description {
@@ -179,27 +172,25 @@ impl<'a> Context<'a> {
     pub fn report_described<'s>(
         &mut self,
         check: Check,
-        classification: &Classification,
+        class: &Classification,
         category: &str,
         count: Count,
         describe: impl FnOnce(&Worded, &mut Vec<PendingWitness>) -> Description<'s>,
     ) {
         let finder = (self.reporter, check);
-        let key = self
-            .observations
-            .admit(check, classification, category, self.node, self.at);
+        let key = self.observations.admit(check, class, category, self.node, self.at);
         let deviation = self.observations.deviation.take();
         let next_pending_witness = self.pending_witnesses.len();
         let describe = |worded: &Worded| describe(worded, self.pending_witnesses);
         let Some(key) = key else {
-            return classification.report(self.findings, self.policy, finder, self.at, count, describe);
+            return class.report(self.findings, self.policy, finder, self.at, count, describe);
         };
         let mut alone = Findings::default();
         let mut description = None;
-        classification.report(&mut alone, self.policy, finder, self.at, count.clone(), |worded| {
+        class.report(&mut alone, self.policy, finder, self.at, count.clone(), |worded| {
             description.insert(describe(worded)).clone()
         });
-        classification.report(self.findings, self.policy, finder, self.at, count, |_| {
+        class.report(self.findings, self.policy, finder, self.at, count, |_| {
             description.expect("what is kept among others is also kept alone")
         });
         if let [finding] = alone.kept() {

@@ -48,37 +48,29 @@ impl Applied {
 
 impl Limits {
     /// The limits that a node's current incarnation has applied, if any.
-    pub fn of(&self, context: &Context<'_>, node: NodeId) -> Option<&Applied> {
+    pub fn of(&self, ctx: &Context<'_>, node: NodeId) -> Option<&Applied> {
         self.nodes
             .get(&node)
-            .filter(|applied| applied.incarnation == context.nodes.incarnation(node))
+            .filter(|applied| applied.incarnation == ctx.nodes.incarnation(node))
     }
 
     /// Whether a broker counts its replica of a partition against a throttle.
-    pub fn is_throttled(&self, context: &Context<'_>, broker: NodeId, side: ThrottleSide, id: TopicPartition) -> bool {
-        let listed = self
-            .of(context, broker)
-            .and_then(|applied| applied.topics.get(&id.topic));
+    pub fn is_throttled(&self, ctx: &Context<'_>, broker: NodeId, side: ThrottleSide, id: TopicPartition) -> bool {
+        let listed = self.of(ctx, broker).and_then(|applied| applied.topics.get(&id.topic));
         listed.is_some_and(|listed| listed[side as usize].contains(id.partition))
     }
 
     /// Whether a leader may have counted a partition against its throttle at some moment since `since`.
-    pub fn may_have_throttled(
-        &self,
-        context: &Context<'_>,
-        leader: NodeId,
-        id: TopicPartition,
-        since: SimTime,
-    ) -> bool {
-        self.is_throttled(context, leader, ThrottleSide::Leader, id)
+    pub fn may_have_throttled(&self, ctx: &Context<'_>, leader: NodeId, id: TopicPartition, since: SimTime) -> bool {
+        self.is_throttled(ctx, leader, ThrottleSide::Leader, id)
             || self
-                .of(context, leader)
+                .of(ctx, leader)
                 .is_some_and(|applied| applied.throttles_since > since)
     }
 
     /// The bytes per second of a broker's throttle.
-    pub fn rate(&self, context: &Context<'_>, broker: NodeId, side: ThrottleSide) -> Option<u64> {
-        self.of(context, broker)?.rate(side)
+    pub fn rate(&self, ctx: &Context<'_>, broker: NodeId, side: ThrottleSide) -> Option<u64> {
+        self.of(ctx, broker)?.rate(side)
     }
 
     /// When a throttle last held a follower back.
@@ -86,11 +78,8 @@ impl Limits {
         self.held.get(&(id, follower)).copied()
     }
 
-    fn applied(&mut self, context: &Context<'_>) -> &mut Applied {
-        let (incarnation, applied) = (
-            context.nodes.incarnation(context.node),
-            self.nodes.entry(context.node).or_default(),
-        );
+    fn applied(&mut self, ctx: &Context<'_>) -> &mut Applied {
+        let (incarnation, applied) = (ctx.nodes.incarnation(ctx.node), self.nodes.entry(ctx.node).or_default());
         if applied.incarnation != incarnation {
             *applied = Applied {
                 incarnation,
@@ -101,24 +90,24 @@ impl Limits {
     }
 
     #[inline]
-    pub fn apply(&mut self, context: &Context<'_>, event: &Event) {
-        let now = context.at.time;
+    pub fn apply(&mut self, ctx: &Context<'_>, event: &Event) {
+        let now = ctx.at.time;
         match event {
             Event::QuotaChanged(event) => {
                 self.has_quotas = true;
-                let applied = self.applied(context);
+                let applied = self.applied(ctx);
                 applied.quotas.0.insert((*event.entity).clone(), event.rates);
                 applied.quotas_since = now;
                 let rates = [applied.lowest_fetch_quota, event.rates.get(QuotaKind::Fetch)];
                 applied.lowest_fetch_quota = rates.into_iter().flatten().min();
             }
             Event::BrokerConfigured(event) => {
-                let applied = self.applied(context);
+                let applied = self.applied(ctx);
                 let before = ThrottleSide::ALL.map(|side| applied.rate(side));
                 let rates = ThrottleSide::ALL.map(|side| configured_rate(&event.configs, side));
                 match event.broker {
                     None => applied.default_rates = rates,
-                    Some(broker) if broker == context.node => applied.broker_rates = rates,
+                    Some(broker) if broker == ctx.node => applied.broker_rates = rates,
                     Some(_) => {}
                 }
                 if ThrottleSide::ALL.map(|side| applied.rate(side)) != before {
@@ -126,10 +115,9 @@ impl Limits {
                 }
             }
             Event::TopicConfigured(event) => {
-                let listed =
-                    ThrottleSide::ALL.map(|side| ThrottledPartitions::parse(&event.overrides, side, context.node));
+                let listed = ThrottleSide::ALL.map(|side| ThrottledPartitions::parse(&event.overrides, side, ctx.node));
                 self.has_throttles |= listed.iter().any(|side| *side != ThrottledPartitions::default());
-                let applied = self.applied(context);
+                let applied = self.applied(ctx);
                 if applied.topics.insert(event.topic, listed.clone()).unwrap_or_default() != listed {
                     applied.throttles_since = now;
                 }
@@ -146,12 +134,12 @@ impl Model {
     }
 
     /// Whether a quota of `broker` allows fewer than `bytes` in one fetch, and so lowers `fetch.min.bytes`.
-    pub fn may_cap_fetch(&self, context: &Context<'_>, broker: NodeId, bytes: u32) -> bool {
+    pub fn may_cap_fetch(&self, ctx: &Context<'_>, broker: NodeId, bytes: u32) -> bool {
         let seconds = u64::from(self.config.quota_window_num.saturating_sub(1))
             * u64::from(self.config.quota_window_size_seconds);
         let lowest = self
             .limits
-            .of(context, broker)
+            .of(ctx, broker)
             .and_then(|applied| applied.lowest_fetch_quota);
         lowest.is_some_and(|rate| rate.saturating_mul(seconds) < u64::from(bytes))
     }

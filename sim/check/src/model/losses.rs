@@ -48,11 +48,11 @@ impl Model {
     #[cold]
     fn assess_log(&mut self, at: At, log: usize) {
         let batches = take(&mut self.partitions[log].committed_log.newly_lost);
-        for run in batches.chunk_by(|one, next| one.cut == next.cut && one.classification == next.classification) {
+        for run in batches.chunk_by(|one, next| one.cut == next.cut && one.class == next.class) {
             let lost = Lost {
                 log,
                 batches: run.iter().map(|lost| lost.batch.clone()).collect(),
-                cause: self.partitions[log].after_loss(&run[0].classification),
+                cause: self.partitions[log].after_loss(&run[0].class),
                 cut: run[0].cut,
                 until: at.time,
             };

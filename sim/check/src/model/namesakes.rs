@@ -105,14 +105,14 @@ impl Model {
 
     /// Updates the number of partitions that producers must reach after a topic is recreated. A broker may recreate it
     /// with fewer partitions than the scenario declared.
-    pub(super) fn count_recreated(&mut self, context: &Context<'_>, id: TopicPartition) {
+    pub(super) fn count_recreated(&mut self, ctx: &Context<'_>, id: TopicPartition) {
         let index = self.partition_index(id);
         let (partition, first) = (&self.partitions[index], self.find(TopicPartition::new(id.topic, 0)));
         if let (None, Some(topic)) = (partition.created, partition.topic.map(|topic| &self.topics[topic]))
             && self.predecessors(partition).next().is_some()
             && first
                 .and_then(|first| first.created)
-                .is_none_or(|created| created == context.at.time)
+                .is_none_or(|created| created == ctx.at.time)
         {
             let count = topic.partitions.unwrap_or(1).min(id.partition.0 as u32 + 1);
             self.sends.recreated(&topic.name.as_str().into(), count as usize);
@@ -132,16 +132,16 @@ impl Model {
 
     /// Ends `Recreated` damage once no broker or group member uses the deleted topic. `is_delivered` returns whether
     /// everything sent at the given time has arrived.
-    pub fn end_recreations(&mut self, context: &Context<'_>, is_delivered: impl Fn(SimTime) -> bool) {
+    pub fn end_recreations(&mut self, ctx: &Context<'_>, is_delivered: impl Fn(SimTime) -> bool) {
         if self.deleted.is_empty() {
             return;
         }
-        let lags = |broker: &NodeId| context.nodes.is_up(*broker) && self.wire.applied.is_behind(context, *broker);
+        let lags = |broker: &NodeId| ctx.nodes.is_up(*broker) && self.wire.applied.is_behind(ctx, *broker);
         let is_owned = |old: &Partition| {
             self.groups
                 .list()
                 .iter()
-                .any(|group| group.owners.owner(context.nodes, old.id).is_some())
+                .any(|group| group.owners.owner(ctx.nodes, old.id).is_some())
         };
         let is_over = |new: &&Partition| {
             new.is_damaged(Harm::Recreated.ongoing())
@@ -153,7 +153,7 @@ impl Model {
         };
         let over: Vec<usize> = self.partitions.iter().filter(is_over).map(|new| new.index).collect();
         for index in over {
-            self.partitions[index].end_damage(Harm::Recreated.ongoing(), context.at.time);
+            self.partitions[index].end_damage(Harm::Recreated.ongoing(), ctx.at.time);
         }
     }
 }

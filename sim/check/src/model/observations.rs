@@ -117,8 +117,8 @@ pub struct Observations {
 
 impl Observations {
     /// Whether such a finding can fail a trial of real programs.
-    pub fn concerns(&self, check: Check, classification: &Classification) -> bool {
-        self.forbidden.as_ref().is_some_and(|forbidden| match classification {
+    pub fn concerns(&self, check: Check, class: &Classification) -> bool {
+        self.forbidden.as_ref().is_some_and(|forbidden| match class {
             Classification::Violation | Classification::Weakness(_) => true,
             Classification::Allowed(clause, _) => forbidden.contains(&check) || !clause.excuses().contains(&check),
             Classification::Unknown(_) => false,
@@ -133,18 +133,18 @@ impl Observations {
     pub(super) fn admit(
         &self,
         check: Check,
-        classification: &Classification,
+        class: &Classification,
         category: &str,
         node: NodeId,
         at: At,
     ) -> Option<Key> {
-        if !self.concerns(check, classification) {
+        if !self.concerns(check, class) {
             return None;
         }
         let deviation = self.deviation.as_ref();
         let key = Key {
             check,
-            clause: classification.clause(check),
+            clause: class.clause(check),
             category: category.to_owned(),
             pipeline: self.pipeline,
             node: deviation.map_or(Some(node), |deviation| deviation.node),

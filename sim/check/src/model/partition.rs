@@ -340,8 +340,8 @@ impl Partition {
 
     /// Reports a violation whose text follows the partition's name.
     #[cold]
-    pub fn violation(&self, context: &mut Context<'_>, check: Check, category: &str, text: impl FnOnce() -> String) {
-        context.violation(check, category, &self.notes, || format!("{}: {}", self.label, text()));
+    pub fn violation(&self, ctx: &mut Context<'_>, check: Check, category: &str, text: impl FnOnce() -> String) {
+        ctx.violation(check, category, &self.notes, || format!("{}: {}", self.label, text()));
     }
 
     /// Whether this partition was deleted and `other` has taken its name.
@@ -444,16 +444,16 @@ impl Partition {
 
     /// How long the partition has had its current leader and ISR. `None` unless all are running, unpaused and enough to
     /// commit.
-    pub fn led_for(&self, context: &Context<'_>) -> Option<Duration> {
+    pub fn led_for(&self, ctx: &Context<'_>) -> Option<Duration> {
         let leader = self
             .state
             .as_ref()?
             .leader
-            .filter(|leader| self.is_live(*leader, context.nodes))?;
+            .filter(|leader| self.is_live(*leader, ctx.nodes))?;
         let leading = self.replicas[leader].leading.as_ref()?;
-        let is_awake = |member: usize| context.nodes.is_awake(self.replicas[member].node);
+        let is_awake = |member: usize| ctx.nodes.is_awake(self.replicas[member].node);
         let works = leading.isr.len() >= self.sufficient_isr() && leading.maximal_isr.iter().all(is_awake);
-        works.then(|| context.at.time.since(leading.isr_since.max(self.guarantee.since)))
+        works.then(|| ctx.at.time.since(leading.isr_since.max(self.guarantee.since)))
     }
 
     /// Whether nothing is expected of the replicas, however much time passes: only the current leader leads, it has

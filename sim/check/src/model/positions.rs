@@ -60,7 +60,7 @@ impl Positions {
 
 impl Model {
     /// Applies an event of a coordinator or a consumer.
-    pub(crate) fn track_position(&mut self, context: &Context<'_>, event: &Event) {
+    pub(crate) fn track_position(&mut self, ctx: &Context<'_>, event: &Event) {
         match event {
             Event::OffsetCommitted(OffsetCommitted {
                 group,
@@ -78,18 +78,18 @@ impl Model {
             }) => {
                 // Real nodes report a commit only once it is served.
                 if self.contract.has_real_brokers {
-                    return self.move_group(context.at.time, group, &[(*partition, *offset)]);
+                    return self.move_group(ctx.at.time, group, &[(*partition, *offset)]);
                 }
                 let stored_at = (self.partition_index(at.0), at.1);
                 let may_time_out = matches!(event, Event::OffsetCommitted(_));
-                self.commit_appended(context, group, (*partition, *offset), stored_at, may_time_out);
+                self.commit_appended(ctx, group, (*partition, *offset), stored_at, may_time_out);
             }
-            Event::PositionReset(event) => self.position_reset(context, event),
+            Event::PositionReset(event) => self.position_reset(ctx, event),
             Event::CoordinatorLoaded(event) => {
                 let log = self.partition_index(event.partition);
                 let ignored = self.positions.ignored.extract_if(.., |(of, ..)| *of == log);
                 for (_, group, partition, offset) in Vec::from_iter(ignored) {
-                    self.move_group(context.at.time, &group, &[(partition, offset)]);
+                    self.move_group(ctx.at.time, &group, &[(partition, offset)]);
                 }
                 for commit in self.positions.unreplicated.get_mut(&log).into_iter().flatten() {
                     commit.deadline = None;
@@ -103,7 +103,7 @@ impl Model {
     #[inline]
     pub(super) fn commit_appended(
         &mut self,
-        context: &Context<'_>,
+        ctx: &Context<'_>,
         group: &GroupId,
         (partition, offset): (TopicPartition, Offset),
         (index, log_offset): (usize, Offset),
@@ -111,26 +111,26 @@ impl Model {
     ) {
         let waiting = self.positions.unreplicated.entry(index).or_default();
         if let Some(commit) = waiting.last_mut()
-            && (commit.step, &commit.group) == (context.at.step, group)
+            && (commit.step, &commit.group) == (ctx.at.step, group)
             && commit.stored.1.plus(commit.offsets.len() as i64) == log_offset
         {
             return commit.offsets.push((partition, offset));
         }
         let log = &self.partitions[index];
-        let Some(slot) = log.slot_of(context.node) else { return };
+        let Some(slot) = log.slot_of(ctx.node) else { return };
         let may_be_ignored = may_time_out && !Change::TimedOutCommitsApplied.applies(&self.config);
         let mut offsets = core::mem::take(&mut self.positions.spare);
         offsets.push((partition, offset));
         let commit = Commit {
             group: group.clone(),
             offsets,
-            step: context.at.step,
+            step: ctx.at.step,
             stored: (log.replicas[slot].epoch, log_offset),
-            deadline: may_be_ignored.then(|| context.at.time + millis(self.config.offsets_commit_timeout_ms)),
+            deadline: may_be_ignored.then(|| ctx.at.time + millis(self.config.offsets_commit_timeout_ms)),
         };
         waiting.push(commit);
         // With a single replica, the high watermark advances before the commit is traced.
-        self.serve_commits(context.at.time, index);
+        self.serve_commits(ctx.at.time, index);
     }
 
     /// Applies the offset commits that have become committed in this partition of the offsets topic.
@@ -164,11 +164,11 @@ impl Model {
         }
     }
 
-    fn position_reset(&mut self, context: &Context<'_>, event: &PositionReset) {
-        let Some(group) = self.groups.of_member(context.node) else {
+    fn position_reset(&mut self, ctx: &Context<'_>, event: &PositionReset) {
+        let Some(group) = self.groups.of_member(ctx.node) else {
             return;
         };
-        if !group.owns(context.nodes, context.node, event.partition) {
+        if !group.owns(ctx.nodes, ctx.node, event.partition) {
             return;
         }
         let group = group.id.clone();
@@ -178,13 +178,13 @@ impl Model {
         match event.cause {
             // The member has received nothing from this log, so it skips all records below its new position.
             ResetCause::Truncated if is_from_deleted_topic => {
-                self.move_group(context.at.time, &group, &[(event.partition, event.to)]);
+                self.move_group(ctx.at.time, &group, &[(event.partition, event.to)]);
             }
             // These positions may lie beyond records that the group has received but not finished, so they do not move
             // the group.
             ResetCause::Seek | ResetCause::Truncated => _ = self.positions.begin(&group, event.partition, event.to),
             ResetCause::NoPosition | ResetCause::OutOfRange | ResetCause::Committed | ResetCause::Recreated => {
-                self.move_group(context.at.time, &group, &[(event.partition, event.to)]);
+                self.move_group(ctx.at.time, &group, &[(event.partition, event.to)]);
             }
         }
     }

@@ -139,8 +139,8 @@ impl Quorum {
     }
 
     /// Reports a violation by the context's node. `did` continues a sentence that starts with the node's name.
-    pub fn violation(&self, context: &mut Context<'_>, check: Check, category: &str, did: impl FnOnce() -> String) {
-        context.violation_by(context.node, check, category, &self.notes, did);
+    pub fn violation(&self, ctx: &mut Context<'_>, check: Check, category: &str, did: impl FnOnce() -> String) {
+        ctx.violation_by(ctx.node, check, category, &self.notes, did);
     }
 
     /// The running nodes whose recorded state is from their current incarnation.
@@ -209,28 +209,25 @@ impl Quorum {
 
     /// Applies the opening of a node's metadata log after a restart. There is no recovery event if the log has no
     /// files.
-    pub(super) fn restart<'a>(&mut self, context: &Context<'_>, event: Option<&'a LogRecovered>) -> Change<'a> {
+    pub(super) fn restart<'a>(&mut self, ctx: &Context<'_>, event: Option<&'a LogRecovered>) -> Change<'a> {
         self.restore_archive();
-        let voter = self.nodes.entry(context.node).or_insert_with(|| Voter::new(0));
-        let log = recovery::recover(context, &mut voter.replica_log, &mut self.notes, event);
+        let voter = self.nodes.entry(ctx.node).or_insert_with(|| Voter::new(0));
+        let log = recovery::recover(ctx, &mut voter.replica_log, &mut self.notes, event);
         if log.is_new_disk {
             voter.durable_epoch = LeaderEpoch::NONE;
         }
-        (voter.role, voter.epoch, voter.since) = (QuorumRole::Unattached, voter.durable_epoch, context.at.time);
+        (voter.role, voter.epoch, voter.since) = (QuorumRole::Unattached, voter.durable_epoch, ctx.at.time);
         (voter.hears_leader, voter.high_watermark) = (None, Offset::ZERO);
         Change::Quorum(QuorumUpdate::Restarted(Box::new(log)))
     }
 
     /// Applies any other event about the node's metadata log or role.
-    pub(super) fn apply<'a>(&mut self, context: &Context<'_>, event: &'a Event) -> Change<'a> {
-        let incarnation = context.nodes.incarnation(context.node);
-        self.update_archive(context.node, event);
-        let voter = self
-            .nodes
-            .entry(context.node)
-            .or_insert_with(|| Voter::new(incarnation));
+    pub(super) fn apply<'a>(&mut self, ctx: &Context<'_>, event: &'a Event) -> Change<'a> {
+        let incarnation = ctx.nodes.incarnation(ctx.node);
+        self.update_archive(ctx.node, event);
+        let voter = self.nodes.entry(ctx.node).or_insert_with(|| Voter::new(incarnation));
         if voter.replica_log.incarnation != incarnation {
-            return self.restart(context, None);
+            return self.restart(ctx, None);
         }
         let (end, replica_log) = (voter.replica_log.end(), &mut voter.replica_log);
         Change::Quorum(match event {
@@ -238,7 +235,7 @@ impl Quorum {
                 let last_epoch = replica_log.batches().last().map(|last| last.epoch);
                 replica_log.append(&event.batch, None);
                 if voter.role == QuorumRole::Follower {
-                    voter.hears_leader.get_or_insert(context.at.time);
+                    voter.hears_leader.get_or_insert(ctx.at.time);
                 }
                 QuorumUpdate::Appended(Append {
                     role: event.role,
@@ -253,7 +250,7 @@ impl Quorum {
                 let (from, to, epoch, cause) = (end, event.to, event.leader_epoch, event.cause);
                 let held = replica_log.common(&self.committed);
                 replica_log.save_prior_log(to);
-                context.note(&mut self.notes, NoteKind::Truncated { from, to, epoch, cause });
+                ctx.note(&mut self.notes, NoteKind::Truncated { from, to, epoch, cause });
                 QuorumUpdate::Truncated(Truncation {
                     event,
                     from,
@@ -280,7 +277,7 @@ impl Quorum {
                 QuorumUpdate::Applied(event)
             }
             Event::VoteStored(event) => QuorumUpdate::VoteStored(event, replace(&mut voter.durable_epoch, event.epoch)),
-            Event::QuorumRoleChanged(event) => QuorumUpdate::Role(self.set_role(context, event)),
+            Event::QuorumRoleChanged(event) => QuorumUpdate::Role(self.set_role(ctx, event)),
             _ => return Change::None,
         })
     }
@@ -332,25 +329,25 @@ impl Quorum {
         }
     }
 
-    fn set_role<'a>(&mut self, context: &Context<'_>, event: &'a QuorumRoleChanged) -> QuorumRoleChange<'a> {
+    fn set_role<'a>(&mut self, ctx: &Context<'_>, event: &'a QuorumRoleChanged) -> QuorumRoleChange<'a> {
         let &QuorumRoleChanged { role, epoch, leader } = event;
-        let voter = self.nodes.get_mut(&context.node).expect("`apply` has added the node");
+        let voter = self.nodes.get_mut(&ctx.node).expect("`apply` has added the node");
         let epoch_before = replace(&mut voter.epoch, epoch);
         if (replace(&mut voter.role, role), epoch_before) != (role, epoch) {
-            (voter.since, voter.hears_leader) = (context.at.time, None);
+            (voter.since, voter.hears_leader) = (ctx.at.time, None);
         }
         if role != QuorumRole::Unattached {
             voter.has_voter_role = role != QuorumRole::Observer;
         }
         let mut missing = None;
         if role == QuorumRole::Leader {
-            self.leaders.entry(epoch).or_insert(context.node);
+            self.leaders.entry(epoch).or_insert(ctx.node);
             let noted = NoteKind::BecameLeader {
                 epoch,
                 end: voter.replica_log.end(),
                 high_watermark: voter.high_watermark,
             };
-            context.note(&mut self.notes, noted);
+            ctx.note(&mut self.notes, noted);
             // From now on the new leader's log defines what is committed, unless it counted its votes after a later
             // epoch had already committed.
             let held = voter.replica_log.common(&self.committed);

@@ -186,8 +186,8 @@ impl Reads {
         &self.streams
     }
 
-    fn stream(&mut self, context: &Context<'_>, partition: usize) -> &mut Stream {
-        let (node, process_incarnation) = (context.node, context.nodes.incarnation(context.node));
+    fn stream(&mut self, ctx: &Context<'_>, partition: usize) -> &mut Stream {
+        let (node, process_incarnation) = (ctx.node, ctx.nodes.incarnation(ctx.node));
         let new = || Stream {
             node,
             partition,
@@ -210,27 +210,27 @@ impl Reads {
 
 impl Model {
     /// The stream of the context's node, for updating.
-    pub(crate) fn stream(&mut self, context: &Context<'_>, partition: TopicPartition) -> &mut Stream {
+    pub(crate) fn stream(&mut self, ctx: &Context<'_>, partition: TopicPartition) -> &mut Stream {
         let index = self.partition_index(partition);
-        self.reads.stream(context, index)
+        self.reads.stream(ctx, index)
     }
 
     /// The partition of a reset and the cursor that it is about to change, unless the reset only confirms a seek.
-    pub(crate) fn cursor_before(&self, context: &Context<'_>, event: &PositionReset) -> Option<(&Partition, Cursor)> {
-        let stream = self.reads.find(context.node, self.index_of(event.partition)?)?;
-        let is_changed = stream.process_incarnation == context.nodes.incarnation(context.node)
-            && !stream.seek_targets.contains(&event.to);
+    pub(crate) fn cursor_before(&self, ctx: &Context<'_>, event: &PositionReset) -> Option<(&Partition, Cursor)> {
+        let stream = self.reads.find(ctx.node, self.index_of(event.partition)?)?;
+        let is_changed =
+            stream.process_incarnation == ctx.nodes.incarnation(ctx.node) && !stream.seek_targets.contains(&event.to);
         is_changed.then(|| (&self.partitions[stream.partition], stream.cursor))
     }
 
     /// Applies a run of records of one partition that a poll returned.
-    pub(crate) fn poll(&mut self, context: &Context<'_>, entry: &Entry, records: &[PolledRecord]) -> Poll {
+    pub(crate) fn poll(&mut self, ctx: &Context<'_>, entry: &Entry, records: &[PolledRecord]) -> Poll {
         let index = self.partition_index(records[0].partition);
         let count = records.iter().filter(|record| !record.is_probe).count();
         self.reads.consumed += count as u64;
-        self.groups.polled(context.node, context.at.time, records);
-        self.clients.polled(context.node, records, context.at.time);
-        let (partition, stream) = (&mut self.partitions[index], self.reads.stream(context, index));
+        self.groups.polled(ctx.node, ctx.at.time, records);
+        self.clients.polled(ctx.node, records, ctx.at.time);
+        let (partition, stream) = (&mut self.partitions[index], self.reads.stream(ctx, index));
         if stream
             .incarnation
             .replace(entry.incarnation)

@@ -65,7 +65,7 @@ impl Partition {
     }
 
     /// Applies a committed state with a different set of replicas.
-    pub(super) fn change_replicas(&mut self, context: &Context<'_>, before: &ControllerState, state: &ControllerState) {
+    pub(super) fn change_replicas(&mut self, ctx: &Context<'_>, before: &ControllerState, state: &ControllerState) {
         let count = before.replicas.len();
         let (min, max) = self.moves.earlier_counts.unwrap_or((count, count));
         self.moves.earlier_counts = Some((min.min(count), max.max(count)));
@@ -74,14 +74,14 @@ impl Partition {
         let added = state.replicas.without(before.replicas);
         self.moves.added = (state.leader_epoch, added.with(self.moves.added_in(state.leader_epoch)));
         let replicas = self.names(state.replicas);
-        context.note(&mut self.notes, NoteKind::Reassigned { replicas });
+        ctx.note(&mut self.notes, NoteKind::Reassigned { replicas });
         let dropped = before.replicas.without(state.replicas);
         if dropped.len() > 0 {
-            let (at, isr) = (context.at, state.isr);
+            let (at, isr) = (ctx.at, state.isr);
             self.moves.handover = Some(Commit { at, isr });
         }
         for slot in dropped.iter() {
-            self.replicas[slot].unassigned = Some(context.at.time);
+            self.replicas[slot].unassigned = Some(ctx.at.time);
         }
         for slot in state.replicas.iter() {
             self.replicas[slot].unassigned = None;
@@ -132,27 +132,27 @@ impl Partition {
     }
 
     /// Records that a leader adopted the state with this partition epoch.
-    pub(super) fn adopt_replicas(&mut self, context: &Context<'_>, slot: usize, epoch: PartitionEpoch) {
+    pub(super) fn adopt_replicas(&mut self, ctx: &Context<'_>, slot: usize, epoch: PartitionEpoch) {
         let earlier = self.moves.counts_before.iter().find(|(changed, _)| epoch < *changed);
         let current = self.state.as_ref().map_or(u32::MAX, |state| state.replicas.len());
         let count = earlier.map_or(current, |(_, count)| *count);
-        self.replicas[slot].replica_counts.push((context.at.step, count));
+        self.replicas[slot].replica_counts.push((ctx.at.step, count));
         if self.state.as_ref().is_some_and(|state| state.partition_epoch == epoch) {
             self.moves.earlier_counts = None;
         }
     }
 
     /// Applies a broker's deletion of its replica. Like a truncation, the deletion is not immediately durable.
-    pub(super) fn remove_replica(&mut self, context: &Context<'_>, slot: usize) {
+    pub(super) fn remove_replica(&mut self, ctx: &Context<'_>, slot: usize) {
         self.keep_uncommitted(slot);
         let replica = &mut self.replicas[slot];
-        replica.replica_log.delete(context.nodes.incarnation(context.node));
+        replica.replica_log.delete(ctx.nodes.incarnation(ctx.node));
         replica.history.truncate(Offset::ZERO);
         (replica.high_watermark, replica.epoch, replica.leading) = (Offset::ZERO, LeaderEpoch::NONE, None);
-        (replica.active, replica.end_lowered_at, replica.cut) = (None, context.at.time, context.at.time);
-        (replica.is_removed, replica.removed_at) = (true, Some(context.at.time));
-        context.note(&mut self.notes, NoteKind::Removed);
-        self.note_shortened(context, slot);
+        (replica.active, replica.end_lowered_at, replica.cut) = (None, ctx.at.time, ctx.at.time);
+        (replica.is_removed, replica.removed_at) = (true, Some(ctx.at.time));
+        ctx.note(&mut self.notes, NoteKind::Removed);
+        self.note_shortened(ctx, slot);
     }
 
     /// The replicas that are responsible for a committed batch, and since when. After a reassignment has dropped

@@ -38,13 +38,13 @@ pub(crate) struct Recovered<'a> {
 
 /// Applies the opening of a log after the context's node restarted.
 pub(super) fn recover<'a>(
-    context: &Context<'_>,
+    ctx: &Context<'_>,
     replica_log: &mut ReplicaLog,
     notes: &mut Notes,
     event: Option<&'a LogRecovered>,
 ) -> Recovered<'a> {
-    let crashes = context.nodes.crashes_since(context.node, replica_log.incarnation);
-    let incarnation = context.nodes.incarnation(context.node);
+    let crashes = ctx.nodes.crashes_since(ctx.node, replica_log.incarnation);
+    let incarnation = ctx.nodes.incarnation(ctx.node);
     let has_lost_power = crashes.iter().any(|crash| matches!(crash, DiskLoss::Unflushed(_)));
     let unsynced_cut = if has_lost_power {
         replica_log.lowest_unsynced_truncation()
@@ -59,7 +59,7 @@ pub(super) fn recover<'a>(
         let (end, before) = (Offset::ZERO, replica_log.end());
         replica_log.lose_all(incarnation);
         if before > end {
-            context.note(notes, NoteKind::Recovered { end, before });
+            ctx.note(notes, NoteKind::Recovered { end, before });
         }
         return Recovered {
             event,
@@ -106,7 +106,7 @@ pub(super) fn recover<'a>(
     let first = found.first().map_or(live_start, RecoveredBatch::base_offset);
     let end = found.last().map_or(live_start, RecoveredBatch::next_offset);
     if (end, before) != (Offset::ZERO, Offset::ZERO) {
-        context.note(notes, NoteKind::Recovered { end, before });
+        ctx.note(notes, NoteKind::Recovered { end, before });
     }
 
     let (kept, foreign) = compare(replica_log, first, &found, may_lose);

@@ -212,8 +212,8 @@ pub(crate) struct Log<'a> {
 
 impl Log<'_> {
     /// Reports a violation by the log's node. `did` continues a sentence that starts with the node's name.
-    pub fn violation(self, context: &mut Context<'_>, check: Check, category: &str, did: impl FnOnce() -> String) {
-        context.violation_by(self.node, check, category, self.notes, did);
+    pub fn violation(self, ctx: &mut Context<'_>, check: Check, category: &str, did: impl FnOnce() -> String) {
+        ctx.violation_by(self.node, check, category, self.notes, did);
     }
 }
 
@@ -261,13 +261,13 @@ impl<'a> ReplicaRef<'a> {
         }
     }
 
-    pub fn name<'s>(self, context: &Context<'s>) -> NodeName<'s> {
-        context.nodes.named(self.node)
+    pub fn name<'s>(self, ctx: &Context<'s>) -> NodeName<'s> {
+        ctx.nodes.named(self.node)
     }
 
     /// See [`Log::violation`].
-    pub fn violation(self, context: &mut Context<'_>, check: Check, category: &str, did: impl FnOnce() -> String) {
-        self.log().violation(context, check, category, did);
+    pub fn violation(self, ctx: &mut Context<'_>, check: Check, category: &str, did: impl FnOnce() -> String) {
+        self.log().violation(ctx, check, category, did);
     }
 
     pub fn role(self) -> &'static str {
@@ -275,8 +275,8 @@ impl<'a> ReplicaRef<'a> {
     }
 
     #[inline]
-    pub fn is_live(self, context: &Context<'_>) -> bool {
-        self.partition.is_live(self.slot, context.nodes)
+    pub fn is_live(self, ctx: &Context<'_>) -> bool {
+        self.partition.is_live(self.slot, ctx.nodes)
     }
 
     #[inline]
@@ -298,14 +298,14 @@ impl<'a> ReplicaRef<'a> {
     }
 
     /// How long a follower of this leader has lacked a record, judging by its fetches. `None` if it has every record.
-    pub fn lag_of(self, context: &Context<'_>, follower: usize) -> Option<Duration> {
-        let (leading, now) = (self.leading.as_ref()?, context.at.time);
+    pub fn lag_of(self, ctx: &Context<'_>, follower: usize) -> Option<Duration> {
+        let (leading, now) = (self.leading.as_ref()?, ctx.at.time);
         let since = match leading.fetched_by(follower) {
             Some(fetched) if fetched.end == self.replica_log.end() => return None,
             Some(fetched) if fetched.max_end >= leading.start => leading.append_at(fetched.max_end).unwrap_or(now),
             _ => leading.since,
         };
-        Some(context.nodes.clocks.elapsed(self.node, since, now))
+        Some(ctx.nodes.clocks.elapsed(self.node, since, now))
     }
 
     /// If this is a deposed leader of `epoch`: a replica that leads or may lead now, and lacks part of this log below

@@ -34,16 +34,16 @@ pub(super) struct Numbering {
 
 /// In all of these methods, the context's node is the producer.
 impl Model {
-    pub fn note_numbering(&mut self, context: &Context<'_>, request: &ProduceRequest) {
+    pub fn note_numbering(&mut self, ctx: &Context<'_>, request: &ProduceRequest) {
         for (partition, batch) in &request.partitions {
             let new = Numbering {
                 identity: (batch.producer_id(), batch.producer_epoch()),
-                since: context.at.time,
+                since: ctx.at.time,
                 newest: batch.base_sequence(),
                 resent: None,
                 has_unnoticed_gap: false,
             };
-            let numbering = self.numberings.entry((context.node, *partition)).or_insert(new);
+            let numbering = self.numberings.entry((ctx.node, *partition)).or_insert(new);
             if numbering.identity != new.identity {
                 *numbering = new;
             } else if new.newest.0 < numbering.newest.0 {
@@ -56,25 +56,25 @@ impl Model {
 
     /// Records a completed batch. The producer suspects a gap only after a batch that expired while it was being
     /// retried.
-    pub fn note_completed_batch(&mut self, context: &Context<'_>, batch: &BatchCompleted) {
+    pub fn note_completed_batch(&mut self, ctx: &Context<'_>, batch: &BatchCompleted) {
         if batch.attempts > 1
-            && let Some(numbering) = self.numberings.get_mut(&(context.node, batch.partition))
+            && let Some(numbering) = self.numberings.get_mut(&(ctx.node, batch.partition))
         {
             numbering.resent = None;
         }
         if is_retriable(batch.error)
-            && let Some(numbering) = self.numberings.get_mut(&(context.node, batch.partition))
+            && let Some(numbering) = self.numberings.get_mut(&(ctx.node, batch.partition))
         {
-            let config = self.wire.clients.producer(context.node);
+            let config = self.wire.clients.producer(ctx.node);
             numbering.has_unnoticed_gap |=
                 batch.attempts == 1 || config.is_some_and(|config| batch.attempts > config.retries);
         }
     }
 
-    pub(super) fn note_refused_sequences(&mut self, context: &Context<'_>, leader: NodeId, response: &ProduceResponse) {
+    pub(super) fn note_refused_sequences(&mut self, ctx: &Context<'_>, leader: NodeId, response: &ProduceResponse) {
         for result in &response.partitions {
             if result.error == ErrorCode::OutOfOrderSequenceNumber
-                && let Some(numbering) = self.numberings.get(&(context.node, result.partition)).copied()
+                && let Some(numbering) = self.numberings.get(&(ctx.node, result.partition)).copied()
             {
                 let partition = self.partition(result.partition);
                 let loss = Harm::LostBatches.since(numbering.since).producer(numbering.identity.0);
@@ -82,9 +82,7 @@ impl Model {
                     || partition.is_damaged(loss)
                     || numbering.was_overtaken(partition, leader)
                 {
-                    let extent = Harm::RefusedSequence
-                        .during(context.at.time, context.at.time)
-                        .node(context.node);
+                    let extent = Harm::RefusedSequence.during(ctx.at.time, ctx.at.time).node(ctx.node);
                     partition.record_damage(Clause::SequenceRefused, extent);
                 }
             }

@@ -29,22 +29,19 @@ const BROKEN_CHECKS: &[Check] = &[
 
 impl Partition {
     /// Records stale-epoch damage when a replica becomes a leader or a follower with this log state.
-    pub(super) fn track_stale_epochs(&mut self, context: &Context<'_>, slot: usize, state: &LogState) {
+    pub(super) fn track_stale_epochs(&mut self, ctx: &Context<'_>, slot: usize, state: &LogState) {
         let replica = &mut self.replicas[slot];
-        let extent = Harm::StaleEpochs.since(context.at.time);
+        let extent = Harm::StaleEpochs.since(ctx.at.time);
         if let Some(cut) = replica.cut_before_power_loss.take()
             && let Some(batch) = replica.replica_log.kept().iter().find(|batch| !agrees(state, batch))
             && batch.next > cut
         {
             let offsets = batch.base..NO_END;
-            self.record_damage(
-                Weakness::UndoneTruncation,
-                extent.clone().over(offsets).node(context.node),
-            );
+            self.record_damage(Weakness::UndoneTruncation, extent.clone().over(offsets).node(ctx.node));
             self.notes.explained = Some((Weakness::UndoneTruncation, BROKEN_CHECKS));
         }
         if self.replicas[slot].leading.is_some() {
-            let leader_damage = self.damage_in(Harm::StaleEpochs.ongoing().node(context.node));
+            let leader_damage = self.damage_in(Harm::StaleEpochs.ongoing().node(ctx.node));
             let Some(first) = leader_damage.map(|damage| damage.extent.offsets.start).min() else {
                 return;
             };
@@ -59,7 +56,7 @@ impl Partition {
     }
 
     /// Ends a replica's stale-epoch damage after a truncation, if neither it nor its leader has an affected batch left.
-    pub(super) fn repair_stale_epochs(&mut self, context: &Context<'_>, slot: usize, to: Offset) {
+    pub(super) fn repair_stale_epochs(&mut self, ctx: &Context<'_>, slot: usize, to: Offset) {
         if self.notes.explained.is_none() {
             return;
         }
@@ -67,9 +64,9 @@ impl Partition {
         if leader.is_some_and(|leader| self.is_damaged(Harm::StaleEpochs.ongoing().node(self.replicas[*leader].node))) {
             return;
         }
-        for extent in self.damage_mut(Harm::StaleEpochs.ongoing().node(context.node)) {
+        for extent in self.damage_mut(Harm::StaleEpochs.ongoing().node(ctx.node)) {
             if to <= extent.offsets.start {
-                extent.until = context.at.time;
+                extent.until = ctx.at.time;
             }
         }
         if !self.is_damaged(Harm::StaleEpochs.ongoing()) {

@@ -28,8 +28,8 @@ pub(crate) struct Outputs;
 impl Rule for Outputs {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn finish(&mut self, context: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
-        workers::check(context, model);
+    fn finish(&mut self, ctx: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
+        workers::check(ctx, model);
     }
 }
 
@@ -44,7 +44,7 @@ pub trait Service: Sized {
     }
 
     /// Classifies a wrong number of outputs that neither the guarantee nor a lost output explains.
-    fn classification(&self, input: &Self::Input, outputs: &[(Self::Output, OutputOutcome)]) -> Classification;
+    fn class(&self, input: &Self::Input, outputs: &[(Self::Output, OutputOutcome)]) -> Classification;
 
     /// Describes an input: a noun phrase for the finding's text, and witness lines for its history.
     fn describe_input(&self, input: &Self::Input) -> Evidence;
@@ -144,7 +144,7 @@ impl<S: Service> Matched<S> {
     /// The classification of each lost output whose loss is excused.
     pub fn allowed_losses(&self) -> impl Iterator<Item = &Classification> {
         self.outputs.iter().filter_map(|(_, outcome)| match outcome {
-            OutputOutcome::Lost(classification) if *classification != Classification::Violation => Some(classification),
+            OutputOutcome::Lost(class) if *class != Classification::Violation => Some(class),
             _ => None,
         })
     }
@@ -166,7 +166,7 @@ impl<S: Service> Matched<S> {
 /// Compares the inputs and outputs of one id. `doubt` is a reason why an output that seems to be missing may still
 /// exist. `trace` finds the step at which a real program failed to handle an input.
 pub(crate) fn judge<S: Service>(
-    context: &mut Context<'_>,
+    ctx: &mut Context<'_>,
     service: &S,
     guarantee: Guarantee,
     matched: &Matched<S>,
@@ -176,24 +176,24 @@ pub(crate) fn judge<S: Service>(
     let (Some((first, _)), stored) = (matched.inputs.first(), matched.count(&OutputOutcome::Stored)) else {
         return;
     };
-    let mut report = |input: &S::Input, check, classification, category, count: usize| {
+    let mut report = |input: &S::Input, check, class, category, count: usize| {
         let (check, count) = (service.reported_as(check), Count::Plus(count as u64));
-        let context = &mut context.earlier(matched.at);
-        if check != Check::AbortedRead && context.observations.concerns(check, &classification) {
-            context.observations.deviation = trace(input);
+        let ctx = &mut ctx.earlier(matched.at);
+        if check != Check::AbortedRead && ctx.observations.concerns(check, &class) {
+            ctx.observations.deviation = trace(input);
         }
-        context.counted_finding(check, classification, category, &Notes::default(), count, || {
+        ctx.counted_finding(check, class, category, &Notes::default(), count, || {
             evidence(service, input, matched)
         });
     };
     let effective = matched.inputs.len() - matched.with_obligation(Obligation::Aborted).count();
     if stored > matched.inputs.len() {
-        let classification = match guarantee {
+        let class = match guarantee {
             Guarantee::AtLeastOnce => Clause::AtLeastOncePipeline.into(),
-            Guarantee::AtMostOnce | Guarantee::ExactlyOnce => service.classification(first, &matched.outputs),
+            Guarantee::AtMostOnce | Guarantee::ExactlyOnce => service.class(first, &matched.outputs),
         };
         let (category, surplus) = ("an input has more than one output", stored - matched.inputs.len());
-        report(first, Check::DuplicateOutput, classification, category, surplus);
+        report(first, Check::DuplicateOutput, class, category, surplus);
     } else if stored > effective && guarantee == Guarantee::ExactlyOnce {
         for input in matched.with_obligation(Obligation::Aborted).take(stored - effective) {
             report(
@@ -209,7 +209,7 @@ pub(crate) fn judge<S: Service>(
     let mut losses = matched.allowed_losses();
     for (input, excuse) in matched.without_output() {
         let consumed = "an input was consumed without an output";
-        let (classification, category) = if let Some(clause) = excuse {
+        let (class, category) = if let Some(clause) = excuse {
             (clause.into(), "an input was passed over")
         } else if let Some(loss) = losses.next() {
             (loss.clone(), "the output of an input was acknowledged and lost")
@@ -218,9 +218,9 @@ pub(crate) fn judge<S: Service>(
         } else if guarantee == Guarantee::AtMostOnce {
             (Clause::AtMostOncePipeline.into(), consumed)
         } else {
-            (service.classification(input, &matched.outputs), consumed)
+            (service.class(input, &matched.outputs), consumed)
         };
-        report(input, Check::MissingOutput, classification, category, 1);
+        report(input, Check::MissingOutput, class, category, 1);
     }
 }
 

@@ -43,7 +43,7 @@ struct Attempt<'a> {
     location: Option<(usize, Offset)>,
 }
 
-pub(super) fn check(context: &mut Context<'_>, model: &Model) {
+pub(super) fn check(ctx: &mut Context<'_>, model: &Model) {
     let mut inputs: BTreeMap<_, Vec<(Attempt<'_>, OutputOutcome)>> = BTreeMap::new();
     for (at, step) in &model.transactions.outputs {
         let Some(send) = model.sends.find(step.output) else {
@@ -73,7 +73,7 @@ pub(super) fn check(context: &mut Context<'_>, model: &Model) {
         };
         let worker = Worker {
             model,
-            nodes: context.nodes,
+            nodes: ctx.nodes,
             progress,
             // Share group acknowledgements are never transactional, and a send that the producer rejected has no
             // transaction.
@@ -92,7 +92,7 @@ pub(super) fn check(context: &mut Context<'_>, model: &Model) {
             && let Some(before) = latest.insert((id, partition, log), attempt)
             && before.location > attempt.location
         {
-            worker.report_order(context, before, attempt);
+            worker.report_order(ctx, before, attempt);
         }
         // Fast path: nearly every input has exactly one output, which is correct under any obligation.
         if !matches!(outputs[..], [(_, OutputOutcome::Stored)]) {
@@ -101,14 +101,9 @@ pub(super) fn check(context: &mut Context<'_>, model: &Model) {
                 false => Guarantee::AtLeastOnce,
             };
             let (at, inputs) = (last.at, vec![(last, worker.obligation(last.step))]);
-            judge(
-                context,
-                &worker,
-                guarantee,
-                &Matched { at, inputs, outputs },
-                None,
-                &|_| None,
-            );
+            judge(ctx, &worker, guarantee, &Matched { at, inputs, outputs }, None, &|_| {
+                None
+            });
         }
     }
 }
@@ -161,17 +156,17 @@ impl<'a> Worker<'a> {
         }
     }
 
-    fn report_order(&self, context: &mut Context<'_>, before: Attempt<'a>, attempt: Attempt<'a>) {
-        let classification = self.classification(
+    fn report_order(&self, ctx: &mut Context<'_>, before: Attempt<'a>, attempt: Attempt<'a>) {
+        let class = self.class(
             &attempt,
             &[(before, OutputOutcome::Stored), (attempt, OutputOutcome::Stored)],
         );
         let category = "outputs are not in the order of their inputs";
         let count = Count::record(attempt.step.input);
-        let context = &mut context.earlier(before.at.max(attempt.at));
-        context.counted_finding(
+        let ctx = &mut ctx.earlier(before.at.max(attempt.at));
+        ctx.counted_finding(
             Check::ExactlyOnceOrder,
-            classification,
+            class,
             category,
             &Notes::default(),
             count,
@@ -197,7 +192,7 @@ impl<'a> Service for Worker<'a> {
         }
     }
 
-    fn classification(&self, input: &Attempt<'a>, outputs: &[(Attempt<'a>, OutputOutcome)]) -> Classification {
+    fn class(&self, input: &Attempt<'a>, outputs: &[(Attempt<'a>, OutputOutcome)]) -> Classification {
         let Progress::Offsets(group) = self.progress else {
             return Classification::Violation;
         };

@@ -21,14 +21,14 @@ impl Reporter<'_> {
         &mut self,
         at: At,
         check: Check,
-        classification: Classification,
+        class: Classification,
         category: &str,
         count: Count,
         evidence: impl FnOnce() -> Evidence,
     ) {
         self.0
             .earlier(at)
-            .counted_finding(check, classification, category, &Notes::default(), count, evidence);
+            .counted_finding(check, class, category, &Notes::default(), count, evidence);
     }
 
     /// Compares the inputs and outputs of one id, by the same rule as for Trial's own workers.

@@ -20,24 +20,19 @@ pub(crate) struct Elections {
 impl Rule for Elections {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn quorum_role_changed(&mut self, context: &mut Context<'_>, quorum: &Quorum, change: &QuorumRoleChange<'_>) {
-        let (role, epoch, before, nodes) = (
-            change.event.role,
-            change.event.epoch,
-            change.epoch_before,
-            context.nodes,
-        );
+    fn quorum_role_changed(&mut self, ctx: &mut Context<'_>, quorum: &Quorum, change: &QuorumRoleChange<'_>) {
+        let (role, epoch, before, nodes) = (change.event.role, change.event.epoch, change.epoch_before, ctx.nodes);
         if epoch < before {
-            violation!(context, quorum, Check::Q6 => "a node's quorum epoch decreased",
+            violation!(ctx, quorum, Check::Q6 => "a node's quorum epoch decreased",
                 "became {role:?} in epoch {epoch} after epoch {before}");
         }
-        let leads = (role == QuorumRole::Leader).then_some(context.node);
+        let leads = (role == QuorumRole::Leader).then_some(ctx.node);
         let Some(leader) = leads.or(change.event.leader) else {
             return;
         };
         let first = quorum.leaders[&epoch];
         if first != leader {
-            context.violation_by(
+            ctx.violation_by(
                 leader,
                 Check::Q1,
                 "two quorum leaders in one epoch",
@@ -52,76 +47,71 @@ impl Rule for Elections {
         });
         let votes = votes.count();
         if leads.is_some() && !quorum.is_majority(votes) {
-            violation!(context, quorum, Check::Q1 => "a quorum leader was not elected by a majority",
+            violation!(ctx, quorum, Check::Q1 => "a quorum leader was not elected by a majority",
                 "became leader in epoch {epoch} with {votes} of {} votes", quorum.voters);
         }
     }
 
-    fn vote_stored(&mut self, context: &mut Context<'_>, quorum: &Quorum, event: &VoteStored, before: LeaderEpoch) {
+    fn vote_stored(&mut self, ctx: &mut Context<'_>, quorum: &Quorum, event: &VoteStored, before: LeaderEpoch) {
         if event.epoch < before {
-            violation!(context, quorum, Check::Q6 => "a durable epoch decreased",
+            violation!(ctx, quorum, Check::Q6 => "a durable epoch decreased",
                 "stored epoch {} after epoch {before}", event.epoch);
         }
         if let Some(candidate) = event.voted_for {
-            self.vote(context, quorum, event.epoch, candidate);
+            self.vote(ctx, quorum, event.epoch, candidate);
         }
     }
 
-    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, ctx: &mut Context<'_>, model: &Model, event: &Event) {
         match event {
-            Event::VoteGranted(event) => self.granted(context, &model.quorum, event),
-            Event::VoteRecovered(event) => self.recovered(context, &model.quorum, event),
+            Event::VoteGranted(event) => self.granted(ctx, &model.quorum, event),
+            Event::VoteRecovered(event) => self.recovered(ctx, &model.quorum, event),
             _ => {}
         }
     }
 }
 
 impl Elections {
-    fn vote(&mut self, context: &mut Context<'_>, quorum: &Quorum, epoch: LeaderEpoch, candidate: NodeId) {
-        let life = context.nodes.incarnation(context.node);
-        let (first, given_in) = self.votes.entry((context.node, epoch)).or_insert((candidate, life));
+    fn vote(&mut self, ctx: &mut Context<'_>, quorum: &Quorum, epoch: LeaderEpoch, candidate: NodeId) {
+        let life = ctx.nodes.incarnation(ctx.node);
+        let (first, given_in) = self.votes.entry((ctx.node, epoch)).or_insert((candidate, life));
         if *first == candidate {
             *given_in = life;
         } else {
-            let (first, second) = (context.nodes.named(*first), context.nodes.named(candidate));
-            violation!(context, quorum, Check::Q1 => "a voter voted twice in one epoch",
+            let (first, second) = (ctx.nodes.named(*first), ctx.nodes.named(candidate));
+            violation!(ctx, quorum, Check::Q1 => "a voter voted twice in one epoch",
                 "voted for both {first} and {second} in epoch {epoch}");
         }
     }
 
-    fn granted(&mut self, context: &mut Context<'_>, quorum: &Quorum, &VoteGranted { epoch, candidate }: &VoteGranted) {
-        let name = context.nodes.named(candidate);
-        if !self.votes.contains_key(&(context.node, epoch)) {
-            violation!(context, quorum, Check::Q1 => "a vote was given before it was durable",
+    fn granted(&mut self, ctx: &mut Context<'_>, quorum: &Quorum, &VoteGranted { epoch, candidate }: &VoteGranted) {
+        let name = ctx.nodes.named(candidate);
+        if !self.votes.contains_key(&(ctx.node, epoch)) {
+            violation!(ctx, quorum, Check::Q1 => "a vote was given before it was durable",
                 "voted for {name} in epoch {epoch} without persisting the vote");
         }
-        self.vote(context, quorum, epoch, candidate);
+        self.vote(ctx, quorum, epoch, candidate);
         // The candidate's log is unchanged since it requested the vote, unless it has withdrawn or restarted.
         let is_unchanged = |voter: &&Voter| {
             let stands = matches!(voter.role, QuorumRole::Candidate | QuorumRole::Leader);
-            stands && voter.epoch == epoch && voter.replica_log.incarnation == context.nodes.incarnation(candidate)
+            stands && voter.epoch == epoch && voter.replica_log.incarnation == ctx.nodes.incarnation(candidate)
         };
-        let ours = log_end(&quorum.nodes[&context.node]);
+        let ours = log_end(&quorum.nodes[&ctx.node]);
         let theirs = quorum.nodes.get(&candidate).filter(is_unchanged).map(log_end);
         if let Some(theirs) = theirs.filter(|theirs| *theirs < ours) {
             let [ours, theirs] = [ours, theirs].map(|(epoch, end)| format!("offset {end} of epoch {epoch}"));
-            violation!(context, quorum, Check::Q11 => "a vote was given to a shorter log",
+            violation!(ctx, quorum, Check::Q11 => "a vote was given to a shorter log",
                 "voted in epoch {epoch} for {name}, whose log ends at {theirs}, while its own ends at {ours}");
         }
     }
 
-    fn recovered(
-        &self,
-        context: &mut Context<'_>,
-        quorum: &Quorum,
-        &VoteRecovered { epoch, voted_for }: &VoteRecovered,
-    ) {
-        if let Some(&(candidate, life)) = self.votes.get(&(context.node, epoch))
+    fn recovered(&self, ctx: &mut Context<'_>, quorum: &Quorum, &VoteRecovered { epoch, voted_for }: &VoteRecovered) {
+        if let Some(&(candidate, life)) = self.votes.get(&(ctx.node, epoch))
             && voted_for != Some(candidate)
-            && !context.nodes.has_new_disk_since(context.node, life)
+            && !context.nodes.has_new_disk_since(ctx.node, life)
         {
-            let candidate = context.nodes.named(candidate);
-            violation!(context, quorum, Check::Q1 => "a voter has forgotten its vote",
+            let candidate = ctx.nodes.named(candidate);
+            violation!(ctx, quorum, Check::Q1 => "a voter has forgotten its vote",
                 "restarted in epoch {epoch} without its vote for {candidate}");
         }
     }

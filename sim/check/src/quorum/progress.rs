@@ -22,19 +22,19 @@ pub(crate) struct StableLeadership;
 impl Rule for StableLeadership {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn before_event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+    fn before_event(&mut self, ctx: &mut Context<'_>, model: &Model, event: &Event) {
         if matches!(event, Event::QuorumRoleChanged(event) if event.role == QuorumRole::Candidate)
             && Change::PreVotes.applies(&model.config)
         {
-            check_pre_vote(context, &model.quorum);
+            check_pre_vote(ctx, &model.quorum);
         }
     }
 }
 
 /// A voter that hears from the leader grants no pre-vote, so a node may only become a candidate if the voters that do
 /// not hear from it form a majority.
-fn check_pre_vote(context: &mut Context<'_>, quorum: &Quorum) {
-    let Some(candidate) = quorum.nodes.get(&context.node) else {
+fn check_pre_vote(ctx: &mut Context<'_>, quorum: &Quorum) {
+    let Some(candidate) = quorum.nodes.get(&ctx.node) else {
         return;
     };
     let with_role = |role| {
@@ -49,7 +49,7 @@ fn check_pre_vote(context: &mut Context<'_>, quorum: &Quorum) {
     if leaders > 0 && !quorum.is_majority(quorum.voters.saturating_sub(leaders + followers)) {
         let epoch = candidate.epoch;
         let category = "an election began although a majority follows the quorum leader";
-        violation!(context, quorum, Check::L11 => category,
+        violation!(ctx, quorum, Check::L11 => category,
             "became a candidate, although {followers} other voters fetch from the leader of epoch {epoch}");
     }
 }
@@ -67,8 +67,8 @@ pub(crate) struct ControllerProgress {
 impl Rule for ControllerProgress {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn metadata_high_watermark(&mut self, context: &mut Context<'_>, model: &Model, _: &Watermark<'_>) {
-        let (quorum, nodes, now, controller) = (&model.quorum, context.nodes, context.at.time, context.node);
+    fn metadata_high_watermark(&mut self, ctx: &mut Context<'_>, model: &Model, _: &Watermark<'_>) {
+        let (quorum, nodes, now, controller) = (&model.quorum, ctx.nodes, ctx.at.time, ctx.node);
         if now < self.next_sample {
             return;
         }
@@ -78,7 +78,7 @@ impl Rule for ControllerProgress {
             return;
         }
         let has_expired = |node: NodeId, since: SimTime, timeout: Duration| {
-            context.is_overdue(Deadline::timer(node, since.max(leader.since), timeout + slack::TICK).without_slack())
+            ctx.is_overdue(Deadline::timer(node, since.max(leader.since), timeout + slack::TICK).without_slack())
         };
         let deposed = quorum.running(nodes).find_map(|(node, voter)| {
             let is_deposed = voter.role == QuorumRole::Leader && voter.epoch < leader.epoch;
@@ -86,7 +86,7 @@ impl Rule for ControllerProgress {
         });
         self.streak = deposed.map_or(0, |_| self.streak + 1);
         if let Some(node) = deposed.filter(|_| self.streak == 3) {
-            violation!(context, nodes.named(node), Check::L1 => "a replaced quorum leader does not resign",
+            violation!(ctx, nodes.named(node), Check::L1 => "a replaced quorum leader does not resign",
                 "still acts as the quorum's leader, although another controller has led epoch {} since {}",
                 leader.epoch, leader.since);
         }
@@ -100,24 +100,24 @@ pub(crate) struct CleanShutdown;
 impl Rule for CleanShutdown {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn before_entry(&mut self, context: &mut Context<'_>, model: &Model, entry: &Entry) {
+    fn before_entry(&mut self, ctx: &mut Context<'_>, model: &Model, entry: &Entry) {
         if matches!(entry.what, What::Environment(Environment::Ended)) {
-            check_shutdown(context, model);
+            check_shutdown(ctx, model);
         }
     }
 }
 
-fn check_shutdown(context: &mut Context<'_>, model: &Model) {
-    let (quorum, nodes, node, now) = (&model.quorum, context.nodes, context.node, context.at.time);
+fn check_shutdown(ctx: &mut Context<'_>, model: &Model) {
+    let (quorum, nodes, node, now) = (&model.quorum, ctx.nodes, ctx.node, ctx.at.time);
     if quorum
         .running(nodes)
         .any(|(id, voter)| id == node && voter.role == QuorumRole::Leader)
     {
-        violation!(context, quorum, Check::L1 => "a quorum leader shut down cleanly without resigning",
+        violation!(ctx, quorum, Check::L1 => "a quorum leader shut down cleanly without resigning",
             "shut down without sending EndQuorumEpoch");
     }
-    let was_cut_off = |time| context.is_excused(Scope::Servers, Excuses::Impairment, time, time);
-    let gave_up = now > SimTime::after(SHUTDOWN) && was_cut_off(context.ago(SHUTDOWN)) && was_cut_off(now);
+    let was_cut_off = |time| ctx.is_excused(Scope::Servers, Excuses::Impairment, time, time);
+    let gave_up = now > SimTime::after(SHUTDOWN) && was_cut_off(ctx.ago(SHUTDOWN)) && was_cut_off(now);
     let Some(broker) = model.brokers.get(&node).filter(|_| !gave_up) else {
         return;
     };
@@ -127,14 +127,14 @@ fn check_shutdown(context: &mut Context<'_>, model: &Model) {
     let overtaken = model.wire.heartbeats.overtaken.get(&broker.epoch);
     let is_unfenced_again = overtaken.is_some_and(|arrived| *arrived <= broker.changed.time);
     if is_active && !is_unfenced_again && model.config.controlled_shutdown_enable {
-        violation!(context, context.name(), Check::L3 => "a broker that shut down cleanly is not fenced",
+        violation!(ctx, ctx.name(), Check::L3 => "a broker that shut down cleanly is not fenced",
             "shut down cleanly, but the controller has not fenced it");
     }
     let partitions = model.partitions.iter().filter(|partition| partition.deleted.is_none());
     let mut replicas = partitions.flat_map(|partition| partition.live(nodes));
     if let Some(replica) = replicas.find(|of| of.node == node && of.replica_log.flushed < of.replica_log.end()) {
         let (flushed, end) = (replica.replica_log.flushed, replica.replica_log.end());
-        violation!(context, replica, Check::D1 => "a broker shut down cleanly before its logs were flushed",
+        violation!(ctx, replica, Check::D1 => "a broker shut down cleanly before its logs were flushed",
             "shut down with log end offset {end}, but had flushed only up to {flushed}");
     }
 }

@@ -21,18 +21,18 @@ pub(crate) struct CommittedPrefix;
 impl Rule for CommittedPrefix {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn role_changed(&mut self, context: &mut Context<'_>, replica: ReplicaRef<'_>, _: &RoleChange<'_>) {
-        check_prefix(context, replica);
+    fn role_changed(&mut self, ctx: &mut Context<'_>, replica: ReplicaRef<'_>, _: &RoleChange<'_>) {
+        check_prefix(ctx, replica);
     }
 
     #[inline]
-    fn high_watermark_changed(&mut self, context: &mut Context<'_>, replica: ReplicaRef<'_>, change: &Watermark<'_>) {
+    fn high_watermark_changed(&mut self, ctx: &mut Context<'_>, replica: ReplicaRef<'_>, change: &Watermark<'_>) {
         if replica.high_watermark >= change.before {
-            check_prefix(context, replica);
+            check_prefix(ctx, replica);
         }
     }
 
-    fn finish(&mut self, context: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
+    fn finish(&mut self, ctx: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
         for partition in model.partitions.iter() {
             let is_assigned = |slot| {
                 partition
@@ -40,12 +40,12 @@ impl Rule for CommittedPrefix {
                     .as_ref()
                     .is_none_or(|state| state.replicas.contains(slot))
             };
-            let nodes = context.nodes;
+            let nodes = ctx.nodes;
             let replicas = || partition.live(nodes).filter(|replica| is_assigned(replica.slot));
             let lowest = replicas().map(|replica| replica.high_watermark).min();
             for replica in replicas() {
                 if let Some(offset) = divergence(replica, lowest.unwrap_or_default()) {
-                    violation!(context, replica, Check::ReplicaDivergence => "replicas differ below the high watermark",
+                    violation!(ctx, replica, Check::ReplicaDivergence => "replicas differ below the high watermark",
                         "ended with other records at offset {offset} than were committed");
                 }
             }
@@ -53,14 +53,14 @@ impl Rule for CommittedPrefix {
     }
 }
 
-fn check_prefix(context: &mut Context<'_>, replica: ReplicaRef<'_>) {
+fn check_prefix(ctx: &mut Context<'_>, replica: ReplicaRef<'_>) {
     let high_watermark = replica.high_watermark;
     if let Some(offset) = divergence(replica, high_watermark) {
         let partition = replica.partition;
-        let classification = partition.excuse(Harm::StaleRecords.ongoing().at(offset).node(replica.node));
+        let class = partition.excuse(Harm::StaleRecords.ongoing().at(offset).node(replica.node));
         let category = "an entry below the high watermark is not the committed one";
-        let name = replica.name(context);
-        context.finding(Check::R1, classification, category, &partition.notes, || {
+        let name = replica.name(ctx);
+        ctx.finding(Check::R1, class, category, &partition.notes, || {
             format!(
                 "{}: {name} has other records at offset {offset} than were committed, with high watermark \
                  {high_watermark}",
@@ -91,27 +91,23 @@ pub(crate) struct LeaderCompleteness;
 impl Rule for LeaderCompleteness {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn role_changed(&mut self, context: &mut Context<'_>, leader: ReplicaRef<'_>, change: &RoleChange<'_>) {
+    fn role_changed(&mut self, ctx: &mut Context<'_>, leader: ReplicaRef<'_>, change: &RoleChange<'_>) {
         let partition = leader.partition;
         let Some(lost) = partition.committed_log.lost_versions.last().filter(|_| change.has_lost) else {
             return;
         };
-        let leniency = |classification: &&Classification| {
-            (
-                **classification != Classification::Violation,
-                classification.clause(Check::R3).is_some(),
-            )
-        };
-        let classification = lost
+        let leniency =
+            |class: &&Classification| (**class != Classification::Violation, class.clause(Check::R3).is_some());
+        let class = lost
             .classifications
             .iter()
             .min_by_key(leniency)
             .expect("a batch was lost")
             .clone();
-        let node = context.name();
-        context.finding(
+        let node = ctx.name();
+        ctx.finding(
             Check::R3,
-            classification,
+            class,
             "a new leader lacks committed records",
             &partition.notes,
             || {
@@ -133,40 +129,40 @@ pub(crate) struct IsrCompleteness {
 impl Rule for IsrCompleteness {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn restarted(&mut self, context: &mut Context<'_>, replica: ReplicaRef<'_>, _: &Restart<'_>) {
+    fn restarted(&mut self, ctx: &mut Context<'_>, replica: ReplicaRef<'_>, _: &Restart<'_>) {
         *self.was_incomplete.of(replica) = false;
-        self.check(context, replica);
+        self.check(ctx, replica);
     }
 
-    fn truncated(&mut self, context: &mut Context<'_>, replica: ReplicaRef<'_>, truncation: &Truncation<'_>) {
+    fn truncated(&mut self, ctx: &mut Context<'_>, replica: ReplicaRef<'_>, truncation: &Truncation<'_>) {
         if truncation.removed_committed {
-            self.check(context, replica);
+            self.check(ctx, replica);
         }
     }
 
-    fn partition_changed(&mut self, context: &mut Context<'_>, _: &Model, change: &StateChange<'_>) {
+    fn partition_changed(&mut self, ctx: &mut Context<'_>, _: &Model, change: &StateChange<'_>) {
         for slot in change.expansion().iter() {
-            self.check(context, change.partition.replica(slot));
+            self.check(ctx, change.partition.replica(slot));
         }
     }
 
-    fn committed(&mut self, context: &mut Context<'_>, leader: ReplicaRef<'_>, epoch: LeaderEpoch, _: &Range<usize>) {
+    fn committed(&mut self, ctx: &mut Context<'_>, leader: ReplicaRef<'_>, epoch: LeaderEpoch, _: &Range<usize>) {
         let current = leader
             .partition
             .state
             .iter()
             .filter(|state| state.leader_epoch == epoch);
         for slot in current.flat_map(|state| state.isr.iter()) {
-            self.check(context, leader.peer(slot));
+            self.check(ctx, leader.peer(slot));
         }
     }
 }
 
 impl IsrCompleteness {
     #[inline]
-    fn check(&mut self, context: &mut Context<'_>, replica: ReplicaRef<'_>) {
+    fn check(&mut self, ctx: &mut Context<'_>, replica: ReplicaRef<'_>) {
         let partition = replica.partition;
-        if !replica.is_in_sync() || partition.is_electing_unclean() || !replica.is_live(context) {
+        if !replica.is_in_sync() || partition.is_electing_unclean() || !replica.is_live(ctx) {
             return;
         }
         let is_complete = partition.holds_all(replica.slot);
@@ -181,19 +177,18 @@ impl IsrCompleteness {
         if replica.replica_log.has_lost(missing.base) {
             return;
         }
-        let classification =
-            if partition
-                .dropped_expansions
-                .may_lack(replica.slot, missing.epoch, commit.at, commit.isr)
-            {
-                Weakness::LateIsrExpansion.into()
-            } else {
-                partition.excuse_dropped(replica.slot)
-            };
+        let class = if partition
+            .dropped_expansions
+            .may_lack(replica.slot, missing.epoch, commit.at, commit.isr)
+        {
+            Weakness::LateIsrExpansion.into()
+        } else {
+            partition.excuse_dropped(replica.slot)
+        };
         let label = &partition.label;
-        let name = replica.name(context);
+        let name = replica.name(ctx);
         let category = "a running in-sync replica lacks committed records";
-        context.finding(Check::R3, classification, category, &partition.notes, || {
+        ctx.finding(Check::R3, class, category, &partition.notes, || {
             format!(
                 "{label}: {name} is in the ISR but lacks the committed offset {}",
                 missing.base
@@ -210,24 +205,24 @@ impl Rule for Truncations {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn appended(&mut self, context: &mut Context<'_>, follower: ReplicaRef<'_>, append: &Append<'_>) {
+    fn appended(&mut self, ctx: &mut Context<'_>, follower: ReplicaRef<'_>, append: &Append<'_>) {
         let (epoch, log) = (follower.epoch, &follower.replica_log);
         if append.role == ReplicaRole::Follower
             && epoch == follower.partition.newest_epoch()
             && let Some(leader) = follower.leader().filter(|leader| leader.leading.is_some())
             && !log.shares(leader.replica_log.batches(), log.batches().len())
-            && leader.replica_log.incarnation == context.nodes.incarnation(leader.node)
+            && leader.replica_log.incarnation == ctx.nodes.incarnation(leader.node)
         {
-            let name = leader.name(context);
+            let name = leader.name(ctx);
             let category = "a follower appended to a log that differs from its leader's";
             let other = log.batches().get(log.common(leader.replica_log.batches()));
             let offset = other.map_or(log.end(), |other| other.base);
-            violation!(context, follower, Check::R10 => category,
+            violation!(ctx, follower, Check::R10 => category,
                 "follows {name} in epoch {epoch}, but their logs diverge at offset {offset}");
         }
     }
 
-    fn truncated(&mut self, context: &mut Context<'_>, replica: ReplicaRef<'_>, truncation: &Truncation<'_>) {
+    fn truncated(&mut self, ctx: &mut Context<'_>, replica: ReplicaRef<'_>, truncation: &Truncation<'_>) {
         let (partition, from) = (replica.partition, truncation.from);
         let &Truncated {
             to,
@@ -243,7 +238,7 @@ impl Rule for Truncations {
             "a log was truncated without a response from the leader"
         } else if to > from && to > partition.deleted_below {
             "a log was reset past records that nobody has deleted"
-        } else if cause == TruncationCause::OutOfRange && discarded_shared(context, replica, to) {
+        } else if cause == TruncationCause::OutOfRange && discarded_shared(ctx, replica, to) {
             "a log was reset although it shares records with its leader"
         } else if truncation.removed_committed && !partition.is_electing_unclean() && replica.is_in_sync() {
             "an in-sync replica truncated committed records"
@@ -252,18 +247,18 @@ impl Rule for Truncations {
         } else {
             return;
         };
-        replica.violation(context, Check::R11, category, || {
+        replica.violation(ctx, Check::R11, category, || {
             truncation.describe(partition.committed_log.end())
         });
     }
 }
 
 /// Whether a follower discarded its whole log, although its leader still has some of the same records.
-fn discarded_shared(context: &Context<'_>, follower: ReplicaRef<'_>, to: Offset) -> bool {
+fn discarded_shared(ctx: &Context<'_>, follower: ReplicaRef<'_>, to: Offset) -> bool {
     let (start, batches) = follower.replica_log.before_truncation();
     // The log cleaner may have merged the shared records and the diverging ones into one batch.
     let could_keep = to < start || to == start && !follower.replica_log.is_cleaned;
-    let leader = follower.leader().filter(|leader| could_keep && leader.is_live(context));
+    let leader = follower.leader().filter(|leader| could_keep && leader.is_live(ctx));
     leader.is_some_and(|leader| {
         let shared = &batches[..leader.replica_log.common(batches)];
         shared

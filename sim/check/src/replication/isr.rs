@@ -17,7 +17,7 @@ pub(crate) struct PartitionStates;
 impl Rule for PartitionStates {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn partition_changed(&mut self, context: &mut Context<'_>, model: &Model, change: &StateChange<'_>) {
+    fn partition_changed(&mut self, ctx: &mut Context<'_>, model: &Model, change: &StateChange<'_>) {
         let &StateChange {
             partition,
             event,
@@ -45,7 +45,7 @@ impl Rule for PartitionStates {
             )
         };
         if before.is_none() && partition.is_internal && count < usize::from(configured) {
-            violation!(context, partition, Check::R8 => &format!("{topic} was created with too few replicas"),
+            violation!(ctx, partition, Check::R8 => &format!("{topic} was created with too few replicas"),
                 "the replication factor is {count}, but {key}.replication.factor={configured}");
         }
         let isr_before = before.map(|before| before.isr).unwrap_or_default();
@@ -75,7 +75,7 @@ impl Rule for PartitionStates {
             "a fenced broker was elected"
         } else if state.isr.without(isr_before).iter().any(is_fenced) && !is_cancelled {
             "a fenced broker joined an ISR"
-        } else if let Some(category) = before.and_then(|before| wrong_elr(context, model, change, before)) {
+        } else if let Some(category) = before.and_then(|before| wrong_elr(ctx, model, change, before)) {
             category
         } else {
             return;
@@ -84,7 +84,7 @@ impl Rule for PartitionStates {
         let (replicas, isr) = (partition.names(state.replicas), partition.members(state));
         let before = before.map_or("[]".to_owned(), |before| partition.members(before));
         let offset = event.offset;
-        violation!(context, partition, Check::R8 => category,
+        violation!(ctx, partition, Check::R8 => category,
             "metadata offset {offset} set leader {leader}, replicas [{replicas}] and ISR {isr} (was {before})");
     }
 }
@@ -92,7 +92,7 @@ impl Rule for PartitionStates {
 /// Describes what is wrong with the ELR, if anything. The ELR must hold exactly the replicas that left an ISR below its
 /// minimum and have not restarted uncleanly (KIP-966).
 fn wrong_elr(
-    context: &Context<'_>,
+    ctx: &Context<'_>,
     model: &Model,
     change: &StateChange<'_>,
     before: &ControllerState,
@@ -106,14 +106,14 @@ fn wrong_elr(
     let minimum = first.effective_min_isr().min(partition.guarantee.min_insync_replicas);
     let is_below_minimum = partition.has_elr && state.isr.len() < minimum;
     // While the minimum is changing, `minimum` is the lower of the old and new values.
-    let is_changing = partition.guarantee.since > context.at.time
+    let is_changing = partition.guarantee.since > ctx.at.time
         || first.moves.has_moved && minimum < partition.guarantee.min_insync_replicas;
     // An election may leave replicas in the ELR even though the new leader alone meets a minimum of 1.
     let is_election = state.leader_epoch != before.leader_epoch;
     let may_be_cleared = is_election && partition.guarantee.may_elect_unclean;
     let has_registered = |slot: usize| {
         let registration = model.brokers.get(&partition.replicas[slot].node);
-        registration.is_some_and(|registration| registration.since.time == context.at.time)
+        registration.is_some_and(|registration| registration.since.time == ctx.at.time)
     };
     if state.elr.without(left).len() > 0 {
         Some("a replica became eligible that was not in sync")
@@ -141,16 +141,16 @@ impl Rule for FencingEffects {
         self.changed.push(event.broker);
     }
 
-    fn metadata_applied(&mut self, context: &mut Context<'_>, model: &Model, _: &MetadataApplied) {
+    fn metadata_applied(&mut self, ctx: &mut Context<'_>, model: &Model, _: &MetadataApplied) {
         for broker in self.changed.drain(..) {
             for partition in model.partitions.iter().filter(|partition| partition.deleted.is_none()) {
-                check_broker(context, partition, broker, model.is_fenced(broker));
+                check_broker(ctx, partition, broker, model.is_fenced(broker));
             }
         }
     }
 }
 
-fn check_broker(context: &mut Context<'_>, partition: &Partition, broker: NodeId, is_fenced: bool) {
+fn check_broker(ctx: &mut Context<'_>, partition: &Partition, broker: NodeId, is_fenced: bool) {
     let (Some(state), Some(slot)) = (&partition.state, partition.slot_of(broker)) else {
         return;
     };
@@ -159,7 +159,7 @@ fn check_broker(context: &mut Context<'_>, partition: &Partition, broker: NodeId
     } else {
         state.electable()
     };
-    let is_leaderless = state.leader.is_none() && state.since.step < context.at.step;
+    let is_leaderless = state.leader.is_none() && state.since.step < ctx.at.step;
     let (check, category) = match is_fenced {
         true if state.leader == Some(slot) => (Check::R8, "a fenced broker still leads"),
         true if state.isr.contains(slot) && (partition.has_elr || state.isr.len() > 1) => {
@@ -172,7 +172,7 @@ fn check_broker(context: &mut Context<'_>, partition: &Partition, broker: NodeId
     };
     partition
         .replica(slot)
-        .violation(context, check, category, || match is_fenced {
+        .violation(ctx, check, category, || match is_fenced {
             true => format!("was fenced, but is still in the ISR [{}]", partition.names(state.isr)),
             false => "was unfenced, but not elected leader".to_owned(),
         });
@@ -187,13 +187,13 @@ impl Rule for IsrExpansion {
 
     fn isr_proposed(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         leader: ReplicaRef<'_>,
         new: Proposal,
         pending: Option<Proposal>,
     ) {
         if pending.is_some_and(|pending| pending.partition_epoch == new.partition_epoch && pending.isr != new.isr) {
-            violation!(context, leader, Check::R5 => "a leader proposed an ISR while another proposal was pending",
+            violation!(ctx, leader, Check::R5 => "a leader proposed an ISR while another proposal was pending",
                 "proposed two ISRs for partition epoch {}", new.partition_epoch);
         }
         // The followers of a deposed leader may have truncated since.
@@ -204,7 +204,7 @@ impl Rule for IsrExpansion {
         let needed = leading.start.max(leader.high_watermark);
         let count = count_below(leader.replica_log.batches(), needed);
         let is_behind = |follower: &ReplicaRef<'_>| {
-            let has_crashed = !follower.is_live(context) || follower.replica_log.lost.is_some();
+            let has_crashed = !follower.is_live(ctx) || follower.replica_log.lost.is_some();
             leading
                 .fetched_by(follower.slot)
                 .is_none_or(|fetched| fetched.end < needed)
@@ -217,13 +217,13 @@ impl Rule for IsrExpansion {
             .map(|slot| leader.peer(slot))
             .find(is_behind)
         {
-            let (name, end) = (follower.name(context), follower.replica_log.end());
-            violation!(context, leader, Check::R7 => "a leader proposed to add a replica before it had caught up",
+            let (name, end) = (follower.name(ctx), follower.replica_log.end());
+            violation!(ctx, leader, Check::R7 => "a leader proposed to add a replica before it had caught up",
                 "proposed to add {name} to the ISR, whose log ends at {end} and must match up to {needed}");
         }
     }
 
-    fn partition_changed(&mut self, context: &mut Context<'_>, model: &Model, change: &StateChange<'_>) {
+    fn partition_changed(&mut self, ctx: &mut Context<'_>, model: &Model, change: &StateChange<'_>) {
         let (partition, state, joined) = (change.partition, change.state, change.expansion());
         // A leader that has restarted since has forgotten its proposal.
         let Some(before) = change.before else { return };
@@ -254,7 +254,7 @@ impl Rule for IsrExpansion {
             let loss = partition.losses.iter().rfind(|loss| loss.slot == *slot);
             loss.is_some_and(|loss| Some(loss.at) < proposed_at)
                 && !partition.holds_all(*slot)
-                && partition.is_live(*slot, context.nodes)
+                && partition.is_live(*slot, ctx.nodes)
         };
         let (slot, category) = if let Some(slot) = joined.iter().find(|_| proposed_at.is_none()) {
             (slot, "an ISR grew without a proposal based on its previous state")
@@ -262,7 +262,7 @@ impl Rule for IsrExpansion {
             (slot, "a broker joined an ISR with a stale broker epoch")
         } else if let Some(late) = late {
             let category = "an ISR grew by a proposal that its leader had dropped";
-            return context.finding(
+            return ctx.finding(
                 Check::R7,
                 Weakness::LateIsrExpansion.into(),
                 category,
@@ -280,6 +280,6 @@ impl Rule for IsrExpansion {
         let isr = partition.names(before.isr);
         partition
             .replica(slot)
-            .violation(context, Check::R7, category, || format!("joined the ISR [{isr}]"));
+            .violation(ctx, Check::R7, category, || format!("joined the ISR [{isr}]"));
     }
 }

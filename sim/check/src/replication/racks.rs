@@ -23,48 +23,42 @@ pub(crate) struct Redirects {
 impl Rule for Redirects {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, ctx: &mut Context<'_>, model: &Model, event: &Event) {
         match event {
             Event::RackRegistered(event) => _ = self.racks.insert(event.broker, event.rack.clone()),
-            Event::FetchRedirected(event) => _ = self.check_choice(context, model, event),
+            Event::FetchRedirected(event) => _ = self.check_choice(ctx, model, event),
             _ => {}
         }
     }
 
-    fn broker_changed(
-        &mut self,
-        context: &mut Context<'_>,
-        model: &Model,
-        event: &BrokerChanged,
-        _: Option<Registration>,
-    ) {
+    fn broker_changed(&mut self, ctx: &mut Context<'_>, model: &Model, event: &BrokerChanged, _: Option<Registration>) {
         if let Some(rack) = model.contract.racks.get(&event.broker).filter(|_| !event.fenced) {
             let registered = self.racks.get(&event.broker).map_or("", |rack| rack.as_str());
-            context.observe(settings::BROKER_RACK, registered, rack, event.broker);
+            ctx.observe(settings::BROKER_RACK, registered, rack, event.broker);
         }
     }
 }
 
 impl Redirects {
-    fn check_choice(&self, context: &mut Context<'_>, model: &Model, event: &FetchRedirected) -> Option<()> {
+    fn check_choice(&self, ctx: &mut Context<'_>, model: &Model, event: &FetchRedirected) -> Option<()> {
         // The leader of a deleted topic continues until it hears of the deletion.
         let partition = model
             .find(event.partition)
             .filter(|partition| partition.deleted.is_none())?;
-        let replica = partition.replica_on(context.node)?;
+        let replica = partition.replica_on(ctx.node)?;
         let is_near = |broker| self.racks.get(&broker) == Some(&event.rack);
         let category = match &replica.leading {
             None => "a follower sent a consumer to another replica",
             Some(leading) if !leading.isr.iter().any(|slot| partition.replicas[slot].node == event.to) => {
                 "a leader sent a consumer to a replica outside the ISR"
             }
-            Some(_) if model.config.replica_selector_class.is_none() || !is_near(event.to) || is_near(context.node) => {
+            Some(_) if model.config.replica_selector_class.is_none() || !is_near(event.to) || is_near(ctx.node) => {
                 "a leader sent a consumer to a replica that replica.selector.class does not choose"
             }
             Some(_) => return None,
         };
-        let (consumer, to) = (context.nodes.named(event.reader), context.nodes.named(event.to));
-        violation!(context, replica, Check::WrongResponse => category, "told {consumer} in rack {} to fetch from {to}", event.rack);
+        let (consumer, to) = (ctx.nodes.named(event.reader), ctx.nodes.named(event.to));
+        violation!(ctx, replica, Check::WrongResponse => category, "told {consumer} in rack {} to fetch from {to}", event.rack);
         Some(())
     }
 }
@@ -103,26 +97,24 @@ impl Rule for RedirectDelays {
     }
 
     #[inline]
-    fn follower_fetched(&mut self, context: &mut Context<'_>, _: ReplicaRef<'_>, fetch: &FollowerFetch<'_>) {
+    fn follower_fetched(&mut self, ctx: &mut Context<'_>, _: ReplicaRef<'_>, fetch: &FollowerFetch<'_>) {
         if self.has_selector && fetch.before.is_none() {
             self.first_fetches
-                .insert((fetch.event.partition, fetch.event.follower), context.at.time);
+                .insert((fetch.event.partition, fetch.event.follower), ctx.at.time);
         }
     }
 
-    fn event(&mut self, context: &mut Context<'_>, _: &Model, event: &Event) {
+    fn event(&mut self, ctx: &mut Context<'_>, _: &Model, event: &Event) {
         if let Event::FetchRedirected(payload) = event {
-            self.offsets.insert(
-                (payload.reader, payload.partition, context.at.time),
-                payload.fetch_offset,
-            );
+            self.offsets
+                .insert((payload.reader, payload.partition, ctx.at.time), payload.fetch_offset);
         }
     }
 
     #[inline]
-    fn response_sent(&mut self, context: &mut Context<'_>, _: &Model, exchange: &Exchange, response: &Response) {
+    fn response_sent(&mut self, ctx: &mut Context<'_>, _: &Model, exchange: &Exchange, response: &Response) {
         if let (true, RequestSummary::Fetch(fetch), Response::Fetch(body)) = (self.has_selector, &exchange.requested, response)
-            && context.at.time.since(exchange.ready_at) >= fetch.max_wait
+            && ctx.at.time.since(exchange.ready_at) >= fetch.max_wait
             // A response with records may have been waiting for the disk instead.
             && body.partitions.iter().all(|data| data.records.is_empty())
         {
@@ -130,7 +122,7 @@ impl Rule for RedirectDelays {
                 Some(TimedOut {
                     link: exchange.link,
                     ready_at: exchange.ready_at,
-                    sent: context.at,
+                    sent: ctx.at,
                     partition: data.partition,
                     to: data.preferred_read_replica?,
                 })
@@ -138,9 +130,9 @@ impl Rule for RedirectDelays {
         }
     }
 
-    fn calm_tick(&mut self, context: &mut Context<'_>, model: &Model, calm: Calm) {
+    fn calm_tick(&mut self, ctx: &mut Context<'_>, model: &Model, calm: Calm) {
         for redirect in self.timed_out.iter().filter(|redirect| redirect.ready_at >= calm.since) {
-            self.check_delay(&mut context.earlier(redirect.sent), model, redirect);
+            self.check_delay(&mut ctx.earlier(redirect.sent), model, redirect);
         }
     }
 
@@ -153,7 +145,7 @@ impl Rule for RedirectDelays {
 impl RedirectDelays {
     /// Reports a late redirect only if the leader could have chosen the follower from the start. A fetch may be parked
     /// while no follower is eligible, and be redirected when its wait ends.
-    fn check_delay(&self, context: &mut Context<'_>, model: &Model, redirect: &TimedOut) -> Option<()> {
+    fn check_delay(&self, ctx: &mut Context<'_>, model: &Model, redirect: &TimedOut) -> Option<()> {
         let TimedOut {
             link,
             ready_at,
@@ -162,13 +154,13 @@ impl RedirectDelays {
             ..
         } = *redirect;
         let partition = model.find(redirect.partition)?;
-        let (leader, leading) = partition.led_by(link.server, ready_at, context.nodes)?;
+        let (leader, leading) = partition.led_by(link.server, ready_at, ctx.nodes)?;
         let could_choose = leading.isr_since < ready_at
             && *self.first_fetches.get(&(partition.id, to))? < ready_at
             && *self.offsets.get(&(link.client, partition.id, sent.time))? <= leader.high_watermark_at(ready_at);
         if could_choose && sent.time.since(ready_at) >= slack::TIMER {
-            let [consumer, server, to] = [link.client, link.server, to].map(|node| context.nodes.named(node));
-            violation!(context, partition, Check::LateResponse => "a leader held back the name of the preferred read replica",
+            let [consumer, server, to] = [link.client, link.server, to].map(|node| ctx.nodes.named(node));
+            violation!(ctx, partition, Check::LateResponse => "a leader held back the name of the preferred read replica",
                 "{server} read a fetch of {consumer} at {ready_at}, and named {to} only after fetch.max.wait.ms");
         }
         Some(())

@@ -19,18 +19,18 @@ pub(crate) struct Reassignments;
 impl Rule for Reassignments {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, ctx: &mut Context<'_>, model: &Model, event: &Event) {
         // Kafka sorts both lists. Admin clients see that order, and removed replicas are elected in it.
         if let Event::PartitionReassigning(payload) = event
             && !(payload.reassignment.adding.is_sorted() && payload.reassignment.removing.is_sorted())
             && let Some(partition) = model.find(payload.partition)
         {
-            violation!(context, partition, Check::R16 => "a reassignment lists its replicas out of order",
+            violation!(ctx, partition, Check::R16 => "a reassignment lists its replicas out of order",
                 "metadata offset {} has added or removed replicas that are not sorted by id", payload.offset);
         }
     }
 
-    fn partition_changed(&mut self, context: &mut Context<'_>, model: &Model, change: &StateChange<'_>) {
+    fn partition_changed(&mut self, ctx: &mut Context<'_>, model: &Model, change: &StateChange<'_>) {
         let (partition, state) = (change.partition, change.state);
         let Some(before) = change.before else { return };
         let has_dropped = before.replicas.without(state.replicas).len() > 0;
@@ -67,7 +67,7 @@ impl Rule for Reassignments {
         let offset = change.event.offset;
         let replicas = partition.names(state.replicas);
         let isr = partition.members(state);
-        violation!(context, partition, Check::R16 => category,
+        violation!(ctx, partition, Check::R16 => category,
             "metadata offset {offset} set replicas [{replicas}] and ISR {isr} (was [{}] and {})",
             partition.names(before.replicas), partition.members(before));
     }
@@ -99,16 +99,16 @@ pub(crate) struct RemovedReplicas;
 impl Rule for RemovedReplicas {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn replica_removed(&mut self, context: &mut Context<'_>, replica: ReplicaRef<'_>) {
+    fn replica_removed(&mut self, ctx: &mut Context<'_>, replica: ReplicaRef<'_>) {
         // A lagging broker may still apply a removal that a later reassignment has undone, but its replica cannot be
         // back in the ISR yet.
         if replica.is_in_sync() {
-            violation!(context, replica, Check::StrayReplica => "a broker deleted an in-sync replica",
+            violation!(ctx, replica, Check::StrayReplica => "a broker deleted an in-sync replica",
                 "deleted its log, although it is in the ISR");
         }
     }
 
-    fn finish(&mut self, context: &mut Context<'_>, model: &Model, end: &Finish<'_>) {
+    fn finish(&mut self, ctx: &mut Context<'_>, model: &Model, end: &Finish<'_>) {
         // A follower learns of the change with its next metadata fetch.
         let budget = millis(model.config.replica_fetch_wait_max_ms) + slack::PROGRESS;
         for partition in model.partitions.iter().filter(|partition| partition.deleted.is_none()) {
@@ -117,18 +117,18 @@ impl Rule for RemovedReplicas {
                     continue;
                 };
                 let registered = model.brokers.get(&node).map(|broker| broker.since);
-                let knows = registered.is_some_and(|registered| registered > context.nodes.started_at(node))
-                    && context.nodes.is_awake(node)
-                    && !model.wire.applied.is_behind(context, node);
+                let knows = registered.is_some_and(|registered| registered > ctx.nodes.started_at(node))
+                    && ctx.nodes.is_awake(node)
+                    && !model.wire.applied.is_behind(ctx, node);
                 let since = since.max(registered.unwrap_or_default().time);
                 if !knows || !context.is_overdue(Deadline::new(Scope::Servers, Excuses::Impairment, since, budget)) {
                     continue;
                 }
-                if replica.is_live(context) && replica.epoch.0 >= 0 {
-                    violation!(context, replica, Check::StrayReplica => "a removed replica keeps running",
+                if replica.is_live(ctx) && replica.epoch.0 >= 0 {
+                    violation!(ctx, replica, Check::StrayReplica => "a removed replica keeps running",
                         "still has its replica, although it has not been assigned since {since}");
                 } else if end.logs.contains(&(node, partition.id)) {
-                    violation!(context, replica, Check::StrayReplica => "the log of a removed replica stays on a disk",
+                    violation!(ctx, replica, Check::StrayReplica => "the log of a removed replica stays on a disk",
                         "still has its files, although it has not been assigned since {since}");
                 }
             }

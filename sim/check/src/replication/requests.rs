@@ -17,18 +17,18 @@ impl Rule for FetchFencing {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn follower_fetched(&mut self, context: &mut Context<'_>, leader: ReplicaRef<'_>, fetch: &FollowerFetch<'_>) {
-        let (event, epoch, nodes) = (fetch.event, fetch.event.leader_epoch, context.nodes);
+    fn follower_fetched(&mut self, ctx: &mut Context<'_>, leader: ReplicaRef<'_>, fetch: &FollowerFetch<'_>) {
+        let (event, epoch, nodes) = (fetch.event, fetch.event.leader_epoch, ctx.nodes);
         if let Some(other) = event.fetched_in.filter(|other| *other != epoch) {
             let follower = nodes.named(event.follower);
-            violation!(context, leader, Check::R12 => "a leader accepted a fetch of another epoch",
+            violation!(ctx, leader, Check::R12 => "a leader accepted a fetch of another epoch",
                 "accepted a fetch of {follower} for leader epoch {other} as the leader of epoch {epoch}");
         }
         if fetch
             .before
             .is_some_and(|before| event.broker_epoch < before.broker_epoch)
         {
-            violation!(context, leader, Check::R12 => "a leader accepted a fetch with a stale broker epoch",
+            violation!(ctx, leader, Check::R12 => "a leader accepted a fetch with a stale broker epoch",
                 "accepted a fetch that {} had sent before it restarted", nodes.named(event.follower));
         }
     }
@@ -41,7 +41,7 @@ pub(crate) struct AcksAll;
 impl Rule for AcksAll {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn produce_responded(&mut self, context: &mut Context<'_>, replica: ReplicaRef<'_>, response: &ProduceAnswered) {
+    fn produce_responded(&mut self, ctx: &mut Context<'_>, replica: ReplicaRef<'_>, response: &ProduceAnswered) {
         let (Some((first, last)), Acks::All) = (response.offsets, response.acks) else {
             return;
         };
@@ -53,11 +53,11 @@ impl Rule for AcksAll {
         let min = partition.guarantee.min_insync_replicas;
         // The setting and the replicas may have changed since the append, and this response may be for a later retry of
         // the batch.
-        let was_too_small = || match partition.append_of(first, context.at) {
+        let was_too_small = || match partition.append_of(first, ctx.at) {
             Some(append) => {
                 append.at.time >= partition.guarantee.since && isr < replica.fewest_known_replicas(append.at)
             }
-            None => isr < replica.known_replicas(context.at),
+            None => isr < replica.known_replicas(ctx.at),
         };
         let leads = replica.leading.is_some() || partition.deleted.is_some();
         let category = match response.error {
@@ -69,7 +69,7 @@ impl Rule for AcksAll {
             _ => return,
         };
         let (error, offsets) = (describe::error_name(response.error), describe::offsets(first, last));
-        violation!(context, replica, Check::R13 => category,
+        violation!(ctx, replica, Check::R13 => category,
             "answered acks=all for {offsets} with error code {error}; the high watermark was {committed}, the ISR \
              size at the append {isr} and min.insync.replicas={min}");
     }
@@ -83,41 +83,41 @@ impl Rule for FlushBeforeAck {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn high_watermark_changed(&mut self, context: &mut Context<'_>, leader: ReplicaRef<'_>, change: &Watermark<'_>) {
+    fn high_watermark_changed(&mut self, ctx: &mut Context<'_>, leader: ReplicaRef<'_>, change: &Watermark<'_>) {
         let event = change.event;
         if event.role == ReplicaRole::Leader
             && event.to >= change.before
             && leader.leading_in(event.leader_epoch).is_some()
         {
-            check_flushed(context, leader, event.to, "a leader committed what it had not flushed");
+            check_flushed(ctx, leader, event.to, "a leader committed what it had not flushed");
         }
     }
 
     #[inline]
-    fn follower_fetched(&mut self, context: &mut Context<'_>, leader: ReplicaRef<'_>, fetch: &FollowerFetch<'_>) {
+    fn follower_fetched(&mut self, ctx: &mut Context<'_>, leader: ReplicaRef<'_>, fetch: &FollowerFetch<'_>) {
         let follower = leader.peer(fetch.follower);
         if leader.partition.guarantee.flushes_each
             && follower.epoch == fetch.event.leader_epoch
-            && follower.is_live(context)
+            && follower.is_live(ctx)
         {
             let category = "a follower fetched again before its log was flushed";
-            check_flushed(context, follower, fetch.event.fetch_offset, category);
+            check_flushed(ctx, follower, fetch.event.fetch_offset, category);
         }
     }
 
-    fn produce_responded(&mut self, context: &mut Context<'_>, leader: ReplicaRef<'_>, response: &ProduceAnswered) {
+    fn produce_responded(&mut self, ctx: &mut Context<'_>, leader: ReplicaRef<'_>, response: &ProduceAnswered) {
         if let (Some((_, last)), Acks::Leader, ErrorCode::None) = (response.offsets, response.acks, response.error) {
-            check_flushed(context, leader, last.next(), "acks=1 was answered before a flush");
+            check_flushed(ctx, leader, last.next(), "acks=1 was answered before a flush");
         }
     }
 }
 
 #[inline]
-fn check_flushed(context: &mut Context<'_>, replica: ReplicaRef<'_>, acknowledged: Offset, category: &str) {
+fn check_flushed(ctx: &mut Context<'_>, replica: ReplicaRef<'_>, acknowledged: Offset, category: &str) {
     // A log that a power loss has left empty has nothing to flush.
     let flushed = replica.replica_log.flushed.max(replica.replica_log.start);
     if replica.partition.guarantee.flushes_each && acknowledged > flushed {
-        violation!(context, replica, Check::D5 => category,
+        violation!(ctx, replica, Check::D5 => category,
             "acknowledged the offsets below {acknowledged}, but had flushed only those below {flushed}");
     }
 }

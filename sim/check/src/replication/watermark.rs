@@ -19,12 +19,12 @@ pub(crate) struct HighWatermarks;
 impl Rule for HighWatermarks {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn role_changed(&mut self, context: &mut Context<'_>, replica: ReplicaRef<'_>, change: &RoleChange<'_>) {
+    fn role_changed(&mut self, ctx: &mut Context<'_>, replica: ReplicaRef<'_>, change: &RoleChange<'_>) {
         let (end, high_watermark, role) = (replica.replica_log.end(), replica.high_watermark, replica.role());
         let reported = change.reported_end.unwrap_or(end);
         if reported != end || high_watermark > end {
             let category = format!("a new {role}'s offsets do not match its log");
-            violation!(context, replica, Check::R2 => &category,
+            violation!(ctx, replica, Check::R2 => &category,
                 "became {role} with log end offset {reported} and high watermark {high_watermark}, but its log ends \
                  at {end}");
         }
@@ -32,31 +32,26 @@ impl Rule for HighWatermarks {
             Some(_) => "a leader began with a high watermark beyond the committed log",
             None => FOLLOWER_AHEAD,
         };
-        check_committed(context, replica, change.ever_committed, category);
+        check_committed(ctx, replica, change.ever_committed, category);
     }
 
     #[inline]
-    fn high_watermark_changed(&mut self, context: &mut Context<'_>, replica: ReplicaRef<'_>, change: &Watermark<'_>) {
+    fn high_watermark_changed(&mut self, ctx: &mut Context<'_>, replica: ReplicaRef<'_>, change: &Watermark<'_>) {
         let (epoch, before, to) = (change.event.leader_epoch, change.before, change.event.to);
         match (change.event.role, replica.leading_in(epoch)) {
             (ReplicaRole::Follower, _) if to < before => {}
             (ReplicaRole::Follower, _) => {
-                check_committed(
-                    context,
-                    replica,
-                    replica.partition.committed_log.ever_end,
-                    FOLLOWER_AHEAD,
-                );
+                check_committed(ctx, replica, replica.partition.committed_log.ever_end, FOLLOWER_AHEAD);
             }
             _ if to < before => {
-                violation!(context, replica, Check::R2 => "a leader's high watermark decreased within its epoch",
+                violation!(ctx, replica, Check::R2 => "a leader's high watermark decreased within its epoch",
                     "lowered its high watermark from {before} to {to} as the leader of epoch {epoch}");
             }
-            (_, Some(leading)) => check_advance(context, replica, leading),
+            (_, Some(leading)) => check_advance(ctx, replica, leading),
             // The leader of a deleted topic continues until it hears of the deletion.
             (_, None) if replica.partition.deleted.is_some() => {}
             (_, None) => {
-                violation!(context, replica, Check::R6 => "a replica that does not lead moved the high watermark",
+                violation!(ctx, replica, Check::R6 => "a replica that does not lead moved the high watermark",
                 "moved its high watermark to {to} without being the leader of epoch {epoch}")
             }
         }
@@ -66,21 +61,21 @@ impl Rule for HighWatermarks {
 const FOLLOWER_AHEAD: &str = "a follower's high watermark is beyond every leader's";
 
 #[inline]
-fn check_committed(context: &mut Context<'_>, replica: ReplicaRef<'_>, committed: Offset, category: &str) {
+fn check_committed(ctx: &mut Context<'_>, replica: ReplicaRef<'_>, committed: Offset, category: &str) {
     if replica.high_watermark > committed {
-        violation!(context, replica, Check::R6 => category,
+        violation!(ctx, replica, Check::R6 => category,
             "has high watermark {}, but only offsets below {committed} were committed", replica.high_watermark);
     }
 }
 
-fn check_advance(context: &mut Context<'_>, leader: ReplicaRef<'_>, leading: &Leading) {
+fn check_advance(ctx: &mut Context<'_>, leader: ReplicaRef<'_>, leading: &Leading) {
     let (partition, epoch, to) = (leader.partition, leader.epoch, leader.high_watermark);
     let min = partition
         .guarantee
         .min_insync_replicas
-        .min(leader.known_replicas(context.at));
+        .min(leader.known_replicas(ctx.at));
     if leading.isr.len() < min {
-        violation!(context, leader, Check::R6 => "a high watermark advanced under min.insync.replicas",
+        violation!(ctx, leader, Check::R6 => "a high watermark advanced under min.insync.replicas",
             "committed up to offset {to} with ISR [{}] and min.insync.replicas={min}", partition.names(leading.isr));
     }
     let current = partition.state.as_ref().filter(|state| state.leader_epoch == epoch);
@@ -93,13 +88,13 @@ fn check_advance(context: &mut Context<'_>, leader: ReplicaRef<'_>, leading: &Le
                 .of(slot)
                 .is_some_and(|dropped| dropped.leader_epoch == epoch && leading.isr_since <= dropped.dropped_at.time)
         };
-        let classification = match ignored.iter().all(is_unknown) {
+        let class = match ignored.iter().all(is_unknown) {
             true => Weakness::LateIsrExpansion.into(),
             false => Classification::Violation,
         };
-        let (label, name, ignored) = (&partition.label, leader.name(context), partition.names(ignored));
+        let (label, name, ignored) = (&partition.label, leader.name(ctx), partition.names(ignored));
         let category = "a high watermark advanced without a member of the committed ISR";
-        context.finding(Check::R6, classification, category, &partition.notes, || {
+        ctx.finding(Check::R6, class, category, &partition.notes, || {
             format!("{label}: {name} committed up to offset {to} without waiting for the replicas [{ignored}]")
         });
     }
@@ -109,9 +104,7 @@ fn check_advance(context: &mut Context<'_>, leader: ReplicaRef<'_>, leading: &Le
         // After its fetch, a follower may crash, be removed in a later epoch, or truncate to match a leader that
         // discarded the records.
         let may_lack = || {
-            let crashes = context
-                .nodes
-                .crashes_since(follower.node, follower.replica_log.incarnation);
+            let crashes = ctx.nodes.crashes_since(follower.node, follower.replica_log.incarnation);
             let has_lost = follower.replica_log.has_lost(to.plus(-1));
             let was_dropped = epoch < partition.newest_epoch() && follower.removed_at >= Some(leading.since);
             has_lost
@@ -126,16 +119,16 @@ fn check_advance(context: &mut Context<'_>, leader: ReplicaRef<'_>, leading: &Le
         } else {
             continue;
         };
-        let (name, end) = (follower.name(context), follower.replica_log.end());
+        let (name, end) = (follower.name(ctx), follower.replica_log.end());
         let fetched = fetched.map_or("nothing".to_owned(), |offset| format!("up to {offset}"));
-        violation!(context, leader, Check::R6 => category,
+        violation!(ctx, leader, Check::R6 => category,
             "committed up to offset {to}, but the in-sync {name} fetched {fetched} in this epoch and ends at {end}");
     }
     if let Some(successor) = leader.successor_without(epoch, to)
         && !successor.replica_log.has_lost(to.plus(-1))
     {
-        let name = successor.name(context);
-        violation!(context, leader, Check::R6 => "a deposed leader moved the high watermark alone",
+        let name = successor.name(ctx);
+        violation!(ctx, leader, Check::R6 => "a deposed leader moved the high watermark alone",
             "committed up to offset {to} as the deposed leader of epoch {epoch}, but the in-sync {name} lacks that");
     }
 }
@@ -155,9 +148,9 @@ struct Checkpoint {
 impl Rule for Checkpoints {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn restarted(&mut self, context: &mut Context<'_>, replica: ReplicaRef<'_>, before: &Restart<'_>) {
+    fn restarted(&mut self, ctx: &mut Context<'_>, replica: ReplicaRef<'_>, before: &Restart<'_>) {
         let checkpoint = self.0.of(replica);
-        let could_write = |from, until| context.nodes.could_write(replica.node, from, until);
+        let could_write = |from, until| ctx.nodes.could_write(replica.node, from, until);
         // The last checkpoint is written just before the process ends, unless its disk is slow.
         let written = SimTime(before.ended.0.saturating_sub(slack::TICK.as_nanos() as u64));
         let last_moment = SimTime(before.ended.0.saturating_sub(1));
@@ -174,16 +167,16 @@ impl Rule for Checkpoints {
     }
 
     #[inline]
-    fn high_watermark_changed(&mut self, context: &mut Context<'_>, replica: ReplicaRef<'_>, change: &Watermark<'_>) {
+    fn high_watermark_changed(&mut self, ctx: &mut Context<'_>, replica: ReplicaRef<'_>, change: &Watermark<'_>) {
         let to = replica.high_watermark;
         // The old value was still a committed offset, unless a truncation lowered it.
-        if to < change.before && (to < replica.replica_log.end() || replica.end_lowered_at < context.at.time) {
+        if to < change.before && (to < replica.replica_log.end() || replica.end_lowered_at < ctx.at.time) {
             let checkpoint = self.0.of(replica);
             checkpoint.max = checkpoint.max.max(Some(change.before));
         }
     }
 
-    fn role_changed(&mut self, context: &mut Context<'_>, replica: ReplicaRef<'_>, change: &RoleChange<'_>) {
+    fn role_changed(&mut self, ctx: &mut Context<'_>, replica: ReplicaRef<'_>, change: &RoleChange<'_>) {
         let (checkpoint, loaded) = (self.0.of(replica), replica.high_watermark);
         let max = checkpoint.max.take_if(|_| change.epoch_before == LeaderEpoch::NONE);
         let min = take(&mut checkpoint.min).min(replica.replica_log.end());
@@ -194,7 +187,7 @@ impl Rule for Checkpoints {
             _ if loaded < min => ("a replica lost its high watermark in a clean shutdown", min),
             _ => return,
         };
-        violation!(context, replica, Check::R2 => category,
+        violation!(ctx, replica, Check::R2 => category,
             "restarted with high watermark {loaded}, but had {had} when it stopped");
     }
 }

@@ -16,7 +16,7 @@ impl Rule for FetchLimits {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn response_sent(&mut self, context: &mut Context<'_>, model: &Model, exchange: &Exchange, response: &Response) {
+    fn response_sent(&mut self, ctx: &mut Context<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         let link = exchange.link;
         let (RequestSummary::Fetch(fetch), Response::Fetch(response)) = (&exchange.requested, response) else {
             return;
@@ -32,11 +32,11 @@ impl Rule for FetchLimits {
             bytes += size;
             batches += partition.records.len() + usize::from(!partition.partial_batch.is_empty());
             if batches > 1 {
-                context.observe(partition_setting, size, fetch.partition_bytes.into(), link);
+                ctx.observe(partition_setting, size, fetch.partition_bytes.into(), link);
             }
         }
         if batches > 1 {
-            context.observe(response_setting, bytes, fetch.max_bytes.into(), link);
+            ctx.observe(response_setting, bytes, fetch.max_bytes.into(), link);
         }
         let is_complete = |partition: &FetchPartitionResponse| {
             partition
@@ -49,9 +49,9 @@ impl Rule for FetchLimits {
             && fetch.max_bytes.min(fetch.partition_bytes) >= LARGE_FETCH_BYTES.max(fetch.min_bytes.saturating_mul(2))
             && response.partitions.iter().all(is_complete)
             && fetch.min_bytes <= model.config.fetch_max_bytes
-            && !model.may_cap_fetch(context, link.server, fetch.min_bytes)
+            && !model.may_cap_fetch(ctx, link.server, fetch.min_bytes)
         {
-            context.observe_timer(FETCH_MIN_BYTES, (link.server, exchange.ready_at), fetch.max_wait, link);
+            ctx.observe_timer(FETCH_MIN_BYTES, (link.server, exchange.ready_at), fetch.max_wait, link);
         }
     }
 }

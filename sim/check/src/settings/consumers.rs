@@ -18,12 +18,12 @@ impl Rule for ConsumerLimits {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
     #[inline]
-    fn request_sent(&mut self, context: &mut Context<'_>, model: &Model, connection: &Connection, request: &Request) {
+    fn request_sent(&mut self, ctx: &mut Context<'_>, model: &Model, connection: &Connection, request: &Request) {
         if matches!(request, Request::Produce(_)) || matches!(request, Request::Fetch(fetch) if fetch.replica.is_some())
         {
             return;
         }
-        let Some(consumer) = model.wire.clients.consumer(context.node) else {
+        let Some(consumer) = model.wire.clients.consumer(ctx.node) else {
             return;
         };
         let (config, link) = (&consumer.config, connection.link);
@@ -31,15 +31,15 @@ impl Rule for ConsumerLimits {
             Request::Fetch(fetch) => {
                 let largest = fetch.partitions.iter().map(|partition| partition.max_bytes).max();
                 let max_wait = u32::try_from(config.fetch_max_wait_ms).unwrap_or(u32::MAX);
-                context.observe(ASKED_WAIT, fetch.max_wait_ms, max_wait, link);
+                ctx.observe(ASKED_WAIT, fetch.max_wait_ms, max_wait, link);
                 // Comparing two empty strings is slow with AVX-512, since their pointers dangle.
                 if fetch.rack.is_some() || config.client_rack.is_some() {
                     let rack = fetch.rack.as_ref().map_or("", |rack| rack.as_str());
-                    context.observe(CLIENT_RACK, rack, config.client_rack.as_deref().unwrap_or(""), link);
+                    ctx.observe(CLIENT_RACK, rack, config.client_rack.as_deref().unwrap_or(""), link);
                 }
-                context.observe(ASKED_MIN_BYTES, fetch.min_bytes, config.fetch_min_bytes, link);
-                context.observe(ASKED_BYTES, fetch.max_bytes, config.fetch_max_bytes, link);
-                context.observe(
+                ctx.observe(ASKED_MIN_BYTES, fetch.min_bytes, config.fetch_min_bytes, link);
+                ctx.observe(ASKED_BYTES, fetch.max_bytes, config.fetch_max_bytes, link);
+                ctx.observe(
                     ASKED_PARTITION_BYTES,
                     largest.unwrap_or(0),
                     config.max_partition_fetch_bytes,
@@ -48,13 +48,13 @@ impl Rule for ConsumerLimits {
                 return;
             }
             Request::JoinGroup(join) => {
-                context.observe(
+                ctx.observe(
                     SESSION_TIMEOUT,
                     join.session_timeout.as_millis(),
                     config.session_timeout_ms.into(),
                     link,
                 );
-                context.observe(
+                ctx.observe(
                     REBALANCE_TIMEOUT,
                     join.rebalance_timeout.as_millis(),
                     rebalance_timeout(config).as_millis(),
@@ -64,7 +64,7 @@ impl Rule for ConsumerLimits {
             }
             Request::ConsumerGroupHeartbeat(heartbeat) => {
                 if let Some(timeout) = heartbeat.rebalance_timeout {
-                    context.observe(
+                    ctx.observe(
                         REBALANCE_TIMEOUT,
                         timeout.as_millis(),
                         rebalance_timeout(config).as_millis(),
@@ -84,7 +84,7 @@ impl Rule for ConsumerLimits {
             _ => return,
         };
         let configured = config.group_instance_id.as_deref().unwrap_or("null");
-        context.observe(
+        ctx.observe(
             INSTANCE,
             instance.as_ref().map_or("null", |id| &*id.0),
             configured,
@@ -92,15 +92,15 @@ impl Rule for ConsumerLimits {
         );
     }
 
-    fn entry(&mut self, context: &mut Context<'_>, model: &Model, entry: &Entry) {
+    fn entry(&mut self, ctx: &mut Context<'_>, model: &Model, entry: &Entry) {
         if let What::Polled(records) = &entry.what
-            && let Some(consumer) = model.wire.clients.consumer(context.node)
+            && let Some(consumer) = model.wire.clients.consumer(ctx.node)
         {
-            context.observe(
+            ctx.observe(
                 POLL_RECORDS,
                 records.len(),
                 consumer.config.max_poll_records as usize,
-                context.node,
+                ctx.node,
             );
         }
     }

@@ -23,39 +23,39 @@ impl Rule for ProducerLimits {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
     #[inline]
-    fn request_sent(&mut self, context: &mut Context<'_>, model: &Model, connection: &Connection, request: &Request) {
+    fn request_sent(&mut self, ctx: &mut Context<'_>, model: &Model, connection: &Connection, request: &Request) {
         let Request::Produce(request) = request else { return };
-        let Some(config) = model.wire.clients.producer(context.node) else {
+        let Some(config) = model.wire.clients.producer(ctx.node) else {
             return;
         };
         let (link, codec) = (connection.link, config.compression_type as i16);
         let max_in_flight = config.max_in_flight_requests_per_connection as usize;
         let is_idempotent =
             config.enable_idempotence && config.acks == AcksSetting::All && config.retries > 0 && max_in_flight <= 5;
-        context.observe(
+        ctx.observe(
             ACKS,
             describe::acks(request.acks),
             describe::acks(SendGuarantees::of(config).acks),
             link,
         );
-        context.observe(IN_FLIGHT, connection.exchanges.len(), max_in_flight, link);
+        ctx.observe(IN_FLIGHT, connection.exchanges.len(), max_in_flight, link);
         // A producer can only estimate compressed sizes, and the first record of a batch may exceed `batch.size`.
         let (is_plain, mut size) = (codec == 0, 0);
         for (_, batch) in &request.partitions {
-            context.observe(
+            ctx.observe(
                 IDEMPOTENCE,
                 batch.producer_id() != ProducerId::NONE,
                 is_idempotent,
                 link,
             );
-            context.observe(COMPRESSION, batch.compression(), codec, link);
+            ctx.observe(COMPRESSION, batch.compression(), codec, link);
             if is_plain && batch.count() > 2 {
-                context.observe(BATCH_SIZE, batch.size(), config.batch_size.into(), link);
+                ctx.observe(BATCH_SIZE, batch.size(), config.batch_size.into(), link);
             }
             size += batch.size();
         }
         if is_plain && !matches!(&request.partitions[..], [(_, only)] if only.count() > 1) {
-            context.observe(REQUEST_SIZE, size, config.max_request_size.into(), link);
+            ctx.observe(REQUEST_SIZE, size, config.max_request_size.into(), link);
         }
     }
 }
@@ -70,25 +70,25 @@ pub(crate) struct ProducerRetries {
 impl Rule for ProducerRetries {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn batch_sent(&mut self, context: &mut Context<'_>, model: &Model, batch: &BatchSent) {
+    fn batch_sent(&mut self, ctx: &mut Context<'_>, model: &Model, batch: &BatchSent) {
         if batch.attempt > 1
-            && let Some(config) = model.wire.clients.producer(context.node)
+            && let Some(config) = model.wire.clients.producer(ctx.node)
         {
-            context.observe(RETRIES, batch.attempt - 1, max_retries(config), context.node);
-            let max = self.max_attempts.entry(context.node).or_default();
+            ctx.observe(RETRIES, batch.attempt - 1, max_retries(config), ctx.node);
+            let max = self.max_attempts.entry(ctx.node).or_default();
             *max = batch.attempt.max(*max);
         }
     }
 
-    fn batch_completed(&mut self, context: &mut Context<'_>, model: &Model, batch: &BatchCompleted) {
-        let (node, clients) = (context.node, &model.wire.clients);
+    fn batch_completed(&mut self, ctx: &mut Context<'_>, model: &Model, batch: &BatchCompleted) {
+        let (node, clients) = (ctx.node, &model.wire.clients);
         if !batch.error.is_ok()
             && batch.attempts > 1
             && let Some(config) = clients.producer(node)
             && !Behaviour::RetriesWithoutLeader.applies_to(config.trial_client)
         {
             let sent = self.max_attempts.get(&node).copied().unwrap_or(1);
-            context.observe(ATTEMPTS, batch.attempts, sent, node);
+            ctx.observe(ATTEMPTS, batch.attempts, sent, node);
         }
         if is_retriable(batch.error)
             && let Some(partition) = model.find(batch.partition)
@@ -98,12 +98,12 @@ impl Rule for ProducerRetries {
             && !partition.is_damaged(Harm::SplitBatch.since(model.sends.sends.at(oldest).invoked.time))
         {
             let since = model.sends.sends.at(oldest).invoked.time;
-            context.observe_timer(DELIVERY, (node, since), shortest_delivery(config, batch.error), node);
+            ctx.observe_timer(DELIVERY, (node, since), shortest_delivery(config, batch.error), node);
         }
     }
 
-    fn entry(&mut self, context: &mut Context<'_>, model: &Model, entry: &Entry) {
-        let node = context.node;
+    fn entry(&mut self, ctx: &mut Context<'_>, model: &Model, entry: &Entry) {
+        let node = ctx.node;
         match &entry.what {
             What::SendFailed(failed) if failed.partition.is_none() && failed.error == ErrorCode::RequestTimedOut => {
                 // A send that found the buffer full is only recorded in the history when it fails, so its wait is
@@ -114,10 +114,10 @@ impl Rule for ProducerRetries {
                         .find(failed.uid)
                         .filter(|send| send.invoked.time < entry.at.time)
                 {
-                    context.observe_timer(BLOCK, (node, send.invoked.time), metadata_timeout(config), node);
+                    ctx.observe_timer(BLOCK, (node, send.invoked.time), metadata_timeout(config), node);
                 }
             }
-            What::BufferHeld(bytes) => context.observe(BUFFER, *bytes, 0, node),
+            What::BufferHeld(bytes) => ctx.observe(BUFFER, *bytes, 0, node),
             _ => {}
         }
     }

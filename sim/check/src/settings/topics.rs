@@ -25,8 +25,8 @@ impl Rule for AlteredConfigs {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn event(&mut self, context: &mut Context<'_>, _: &Model, event: &Event) {
-        let now = context.at.time;
+    fn event(&mut self, ctx: &mut Context<'_>, _: &Model, event: &Event) {
+        let now = ctx.at.time;
         match event {
             Event::TopicCreated(event) => {
                 let settings = ((*event.config).clone(), Vec::new());
@@ -44,7 +44,7 @@ impl Rule for AlteredConfigs {
 
     fn control_response_sent(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         exchange: &Exchange,
         response: &Response,
@@ -53,7 +53,7 @@ impl Rule for AlteredConfigs {
             (Some(Request::IncrementalAlterConfigs(request)), Response::IncrementalAlterConfigs(response))
                 if response.error.is_ok() && !request.validate_only =>
             {
-                self.check_configs(context, model, exchange, request)
+                self.check_configs(ctx, model, exchange, request)
             }
             (Some(Request::AlterClientQuotas(request)), Response::AlterClientQuotas(response))
                 if response.error.is_ok() && !request.validate_only =>
@@ -61,7 +61,7 @@ impl Rule for AlteredConfigs {
                 for (kind, rate) in &request.changes {
                     let mut versions = self.quotas.since(&request.entity, exchange.sent);
                     if !versions.any(|rates| rates.and_then(|rates| rates.get(*kind)) == *rate) {
-                        violation!(context, exchange, Check::WrongResponse => "a quota was reported as changed but is not",
+                        violation!(ctx, exchange, Check::WrongResponse => "a quota was reported as changed but is not",
                             "the new {} of {} is not in the committed metadata", kind.key(), request.entity);
                     }
                 }
@@ -74,7 +74,7 @@ impl Rule for AlteredConfigs {
 impl AlteredConfigs {
     fn check_configs(
         &self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         exchange: &Exchange,
         request: &IncrementalAlterConfigsRequest,
@@ -117,7 +117,7 @@ impl AlteredConfigs {
                 ConfigResource::Group => return,
             };
             if !is_committed {
-                violation!(context, exchange, Check::WrongResponse => category,
+                violation!(ctx, exchange, Check::WrongResponse => category,
                     "it confirmed {key}={}, which is not in the committed metadata", value.unwrap_or("null"));
             }
         }
@@ -131,25 +131,19 @@ pub(crate) struct CleanupPolicies;
 impl Rule for CleanupPolicies {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn segment_cleaned(
-        &mut self,
-        context: &mut Context<'_>,
-        replica: ReplicaRef<'_>,
-        _: &SegmentCleaned,
-        _: &[Offset],
-    ) {
+    fn segment_cleaned(&mut self, ctx: &mut Context<'_>, replica: ReplicaRef<'_>, _: &SegmentCleaned, _: &[Offset]) {
         let guarantee = &replica.partition.guarantee;
         if !guarantee.is_declared || guarantee.cleanup_policy != CleanupPolicy::Delete {
             return;
         }
         // A cleaner pass that began under an earlier policy may finish.
-        if context.is_overdue(Deadline::new(
+        if ctx.is_overdue(Deadline::new(
             Scope::Node(replica.node),
             Excuses::Io,
             guarantee.since,
             slack::PROGRESS,
         )) {
-            violation!(context, replica, Check::C2 => "a topic was compacted against its cleanup.policy",
+            violation!(ctx, replica, Check::C2 => "a topic was compacted against its cleanup.policy",
                 "compacted a segment, although cleanup.policy is delete");
         }
     }

@@ -33,33 +33,33 @@ struct Consumer {
 impl Rule for ShareConsumers {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn share_step(&mut self, context: &mut Context<'_>, model: &Model, event: &ShareEvent) {
-        let consumer = self.consumers.entry(context.node).or_default();
+    fn share_step(&mut self, ctx: &mut Context<'_>, model: &Model, event: &ShareEvent) {
+        let consumer = self.consumers.entry(ctx.node).or_default();
         match &event.step {
             ShareStep::Opened(config) => {
                 consumer.config = Arc::clone(config);
-                consumer.opened = context.at.time;
+                consumer.opened = ctx.at.time;
                 consumer.buffered.clear();
             }
             ShareStep::Polled(records) => {
                 for delivered in records {
-                    consumer.polled(context, model, &event.group, delivered);
+                    consumer.polled(ctx, model, &event.group, delivered);
                 }
             }
             ShareStep::AcknowledgeEnded(acknowledgements, ErrorCode::None) => {
-                check_success(context, model, &event.group, acknowledgements);
+                check_success(ctx, model, &event.group, acknowledgements);
             }
             // The program may restart after a denial. If it never gets the ACL, that shows as a group that does not
             // finish.
             ShareStep::Failed(error) if error.is_denial() && model.contract.authorizer.is_some() => {}
             ShareStep::Failed(error) => {
-                let classification = match error {
+                let class = match error {
                     ErrorCode::GroupIdNotFound => model.after_share_group_loss(&event.group, consumer.opened),
                     _ => Classification::Violation,
                 };
-                let name = context.name();
+                let name = ctx.name();
                 let category = "a share group refused a member for good";
-                context.finding(Check::DeadWorker, classification, category, &Notes::default(), || {
+                ctx.finding(Check::DeadWorker, class, category, &Notes::default(), || {
                     format!("{name} cannot join share group {}: {}", event.group, error_name(*error))
                 });
             }
@@ -67,8 +67,8 @@ impl Rule for ShareConsumers {
         }
     }
 
-    fn share_request_sent(&mut self, context: &mut Context<'_>, model: &Model, request: &Request) {
-        let node = context.node;
+    fn share_request_sent(&mut self, ctx: &mut Context<'_>, model: &Model, request: &Request) {
+        let node = ctx.node;
         let (Some(consumer), Some(session)) = (self.consumers.get(&node), SessionRequest::of(request)) else {
             return;
         };
@@ -78,20 +78,20 @@ impl Rule for ShareConsumers {
             let config = &consumer.config;
             let [requested, configured] =
                 [fetch.acquire_mode, config.share_acquire_mode].map(|mode| mode == AcquireMode::RecordLimit);
-            context.observe(settings::ACQUIRE_MODE, requested, configured, node);
-            context.observe(
+            ctx.observe(settings::ACQUIRE_MODE, requested, configured, node);
+            ctx.observe(
                 settings::ASKED_RECORDS,
                 fetch.max_records,
                 config.max_poll_records,
                 node,
             );
-            context.observe(
+            ctx.observe(
                 settings::ASKED_WAIT,
                 fetch.max_wait_ms.into(),
                 config.fetch_max_wait_ms,
                 node,
             );
-            context.observe(settings::ASKED_BYTES, fetch.max_bytes, config.fetch_max_bytes, node);
+            ctx.observe(settings::ASKED_BYTES, fetch.max_bytes, config.fetch_max_bytes, node);
         }
         for (partition, batches) in session.partitions {
             let Some(share) = model.shares.find(session.group, *partition) else {
@@ -105,21 +105,20 @@ impl Rule for ShareConsumers {
                     (_, None) => true,
                 });
             if let Some((offset, kind)) = unfounded {
-                let name = context.name();
+                let name = ctx.name();
                 let flaw = (
                     Check::WrongRecordState,
                     "a consumer sent an acknowledgement that its program had not made",
                 );
-                share.violation(context, model, offset, flaw, || {
+                share.violation(ctx, model, offset, flaw, || {
                     format!("{name} sent {kind:?} for offset {offset}")
                 });
             }
         }
     }
 
-    fn share_response_received(&mut self, context: &mut Context<'_>, _: &Model, exchange: ShareExchange<'_>) {
-        let (Some(consumer), Response::ShareFetch(response)) =
-            (self.consumers.get_mut(&context.node), exchange.response)
+    fn share_response_received(&mut self, ctx: &mut Context<'_>, _: &Model, exchange: ShareExchange<'_>) {
+        let (Some(consumer), Response::ShareFetch(response)) = (self.consumers.get_mut(&ctx.node), exchange.response)
         else {
             return;
         };
@@ -135,10 +134,10 @@ impl Rule for ShareConsumers {
 }
 
 impl Consumer {
-    fn polled(&mut self, context: &mut Context<'_>, model: &Model, group: &GroupId, delivered: &DeliveredRecord) {
+    fn polled(&mut self, ctx: &mut Context<'_>, model: &Model, group: &GroupId, delivered: &DeliveredRecord) {
         let polled = delivered.record;
         let offset = polled.offset;
-        let name = context.name();
+        let name = ctx.name();
         let Some(share) = model.shares.find(group, polled.partition) else {
             return;
         };
@@ -155,7 +154,7 @@ impl Consumer {
             let renewal = Action::Decided(AcknowledgeType::Renew);
             if share
                 .record(offset)
-                .is_some_and(|record| record.last(context.node, renewal).is_some())
+                .is_some_and(|record| record.last(ctx.node, renewal).is_some())
             {
                 return;
             }
@@ -181,7 +180,7 @@ impl Consumer {
                 "a share consumer returned a record that it had not acquired",
             )
         };
-        share.violation(context, model, offset, flaw, || {
+        share.violation(ctx, model, offset, flaw, || {
             format!(
                 "a poll of {name} returned offset {offset} with delivery count {}",
                 delivered.delivery_count
@@ -190,7 +189,7 @@ impl Consumer {
     }
 }
 
-fn check_success(context: &mut Context<'_>, model: &Model, group: &GroupId, acknowledgements: &Acknowledgements) {
+fn check_success(ctx: &mut Context<'_>, model: &Model, group: &GroupId, acknowledgements: &Acknowledgements) {
     let Some(share) = model.shares.find(group, acknowledgements.partition) else {
         return;
     };
@@ -199,12 +198,12 @@ fn check_success(context: &mut Context<'_>, model: &Model, group: &GroupId, ackn
             && share.record(*offset).is_none_or(|record| record.confirmed.is_none())
     });
     if let Some((offset, kind)) = unconfirmed {
-        let name = context.name();
+        let name = ctx.name();
         let flaw = (
             Check::WrongShareState,
             "a consumer reported success for an acknowledgement that no leader had confirmed",
         );
-        share.violation(context, model, *offset, flaw, || {
+        share.violation(ctx, model, *offset, flaw, || {
             format!("{name} reported that {kind:?} succeeded for offset {offset}")
         });
     }

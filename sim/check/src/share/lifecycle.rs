@@ -35,12 +35,12 @@ struct Consumer {
 impl Rule for ShareLifecycles {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn share_step(&mut self, context: &mut Context<'_>, model: &Model, event: &ShareEvent) {
-        let consumer = self.consumers.entry(context.node).or_default();
+    fn share_step(&mut self, ctx: &mut Context<'_>, model: &Model, event: &ShareEvent) {
+        let consumer = self.consumers.entry(ctx.node).or_default();
         match &event.step {
             ShareStep::Opened(_) => *consumer = Consumer::default(),
             ShareStep::PollFailed(error) if !consumer.may_fail_poll(model, *error) => {
-                violation!(context, context.name(), Check::L5 => "a share consumer's poll failed without a cause",
+                violation!(ctx, ctx.name(), Check::L5 => "a share consumer's poll failed without a cause",
                     "polled and got {}", error_name(*error));
             }
             ShareStep::Acknowledged(sent) => {
@@ -56,7 +56,7 @@ impl Rule for ShareLifecycles {
             ShareStep::Closing => consumer.is_closing = true,
             ShareStep::Closed => {
                 if let Some((partition, offset)) = consumer.pending_acks.first() {
-                    violation!(context, context.name(), Check::L5 => "an acknowledgement never got a result",
+                    violation!(ctx, ctx.name(), Check::L5 => "an acknowledgement never got a result",
                         "closed without a result for offset {offset} of {}", model.label(*partition));
                 }
             }
@@ -64,19 +64,19 @@ impl Rule for ShareLifecycles {
         }
     }
 
-    fn share_request_sent(&mut self, context: &mut Context<'_>, _: &Model, request: &Request) {
+    fn share_request_sent(&mut self, ctx: &mut Context<'_>, _: &Model, request: &Request) {
         if let Request::ShareGroupHeartbeat(heartbeat) = request
-            && let Some(consumer) = self.consumers.get_mut(&context.node)
+            && let Some(consumer) = self.consumers.get_mut(&ctx.node)
             && consumer.is_closing
             && replace(&mut consumer.has_left, heartbeat.member_epoch == GroupEpoch::NONE)
         {
-            violation!(context, context.name(), Check::L5 => "a share member does not finish leaving",
+            violation!(ctx, ctx.name(), Check::L5 => "a share member does not finish leaving",
                 "sent another heartbeat after it had left share group {}", heartbeat.group);
         }
     }
 
-    fn share_response_received(&mut self, context: &mut Context<'_>, _: &Model, exchange: ShareExchange<'_>) {
-        let consumer = self.consumers.get_mut(&context.node);
+    fn share_response_received(&mut self, ctx: &mut Context<'_>, _: &Model, exchange: ShareExchange<'_>) {
+        let consumer = self.consumers.get_mut(&ctx.node);
         let Some((consumer, request)) = consumer.zip(SessionRequest::of(exchange.request)) else {
             return;
         };
@@ -85,8 +85,8 @@ impl Rule for ShareLifecycles {
         if request.epoch == ShareSessionEpoch::INITIAL && was_open
             || request.epoch == ShareSessionEpoch::FINAL && !consumer.is_closing
         {
-            let server = context.nodes.named(link.server);
-            violation!(context, context.name(), Check::WrongLock => "a consumer gave up a share session that it still needs",
+            let server = ctx.nodes.named(link.server);
+            violation!(ctx, ctx.name(), Check::WrongLock => "a consumer gave up a share session that it still needs",
                 "sent session epoch {} to {server} at {}", request.epoch.0, exchange.sent);
         }
         let errors = exchange.response.errors();
@@ -95,8 +95,8 @@ impl Rule for ShareLifecycles {
         }
         if let Response::ShareFetch(response) = exchange.response {
             let mut batches = response.partitions.iter().flat_map(|result| &result.records);
-            consumer.has_received_corruption |= errors.contains(&ErrorCode::CorruptMessage)
-                || context.nodes.had_damage && batches.any(format::is_corrupt);
+            consumer.has_received_corruption |=
+                errors.contains(&ErrorCode::CorruptMessage) || ctx.nodes.had_damage && batches.any(format::is_corrupt);
         }
     }
 }

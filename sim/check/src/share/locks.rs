@@ -24,27 +24,27 @@ impl Rule for Locks {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn event(&mut self, context: &mut Context<'_>, _: &Model, event: &Event) {
+    fn event(&mut self, ctx: &mut Context<'_>, _: &Model, event: &Event) {
         if let Event::ShareSessionClosed(session) = event {
-            self.closed.push((context.at, context.node, session.clone()));
+            self.closed.push((ctx.at, ctx.node, session.clone()));
         }
     }
 
     fn share_changed(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         share: &SharePartition,
         change: &SharePartitionChange,
     ) {
-        let node = context.node;
-        let (SharePartitionChange::Records(change), Some(leader)) = (change, share.leader(context.nodes, node)) else {
+        let node = ctx.node;
+        let (SharePartitionChange::Records(change), Some(leader)) = (change, share.leader(ctx.nodes, node)) else {
             return;
         };
         if let RecordCause::Acquired { lock } | RecordCause::Renewed { lock } = change.cause
             && let Some(settings) = model.share_settings_since(&share.group, node, leader.loaded.time)
         {
-            context.observe(
+            ctx.observe(
                 settings::LOCK_DURATION,
                 lock.as_millis(),
                 settings.lock.as_millis(),
@@ -56,7 +56,7 @@ impl Rule for Locks {
             let (since, duration) = record.lock;
             let is_early = match change.cause {
                 RecordCause::LockExpired | RecordCause::RolledBack => {
-                    change.state != RecordState::Acquired && context.is_early(node, since, duration)
+                    change.state != RecordState::Acquired && ctx.is_early(node, since, duration)
                 }
                 RecordCause::SessionClosed => self
                     .closed
@@ -65,13 +65,13 @@ impl Rule for Locks {
                 _ => false,
             };
             if is_early {
-                report(context, model, (share, node), (offset, record), "a lock ended early");
+                report(ctx, model, (share, node), (offset, record), "a lock ended early");
             }
         }
     }
 
-    fn tick(&mut self, context: &mut Context<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
-        let nodes = context.nodes;
+    fn tick(&mut self, ctx: &mut Context<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
+        let nodes = ctx.nodes;
         for (at, node, session) in take(&mut self.closed) {
             for share in session
                 .partitions
@@ -82,7 +82,7 @@ impl Rule for Locks {
                 let kept = records.find(|(_, record)| record.is_held_by(&session.member) && record.changed < at);
                 if let Some((offset, record)) = kept {
                     report(
-                        context,
+                        ctx,
                         model,
                         (share, node),
                         (*offset, record),
@@ -95,16 +95,16 @@ impl Rule for Locks {
 }
 
 fn report(
-    context: &mut Context<'_>,
+    ctx: &mut Context<'_>,
     model: &Model,
     (share, leader): (&SharePartition, NodeId),
     (offset, record): (Offset, &InFlight),
     category: &str,
 ) {
     let (since, duration) = record.lock;
-    let age = show_seconds(context.at.time.since(since));
-    let leader = context.nodes.named(leader);
-    share.violation(context, model, offset, (Check::WrongLock, category), || {
+    let age = show_seconds(ctx.at.time.since(since));
+    let leader = ctx.nodes.named(leader);
+    share.violation(ctx, model, offset, (Check::WrongLock, category), || {
         format!(
             "{leader} locked offset {offset} at {since} for {}, and has kept that lock for {age}",
             show_seconds(duration)

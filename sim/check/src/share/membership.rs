@@ -29,24 +29,20 @@ struct LastHeartbeat {
 impl Rule for ShareMembers {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn share_response_sent(&mut self, context: &mut Context<'_>, model: &Model, exchange: ShareExchange<'_>) {
+    fn share_response_sent(&mut self, ctx: &mut Context<'_>, model: &Model, exchange: ShareExchange<'_>) {
         let (Request::ShareGroupHeartbeat(request), Response::ShareGroupHeartbeat(response)) =
             (exchange.request, exchange.response)
         else {
             return;
         };
         let ShareExchange { link, sent, .. } = exchange;
-        let [client, coordinator] = [link.client, link.server].map(|node| context.nodes.named(node));
+        let [client, coordinator] = [link.client, link.server].map(|node| ctx.nodes.named(node));
         let group = &request.group;
         let key = (group.clone(), request.member.clone());
-        let is_known = self.heartbeats.get(&key).is_some_and(|heartbeats| {
-            was_calm(
-                context,
-                Scope::ServersAnd(link.client),
-                heartbeats.sent,
-                slack::PROGRESS,
-            )
-        });
+        let is_known = self
+            .heartbeats
+            .get(&key)
+            .is_some_and(|heartbeats| was_calm(ctx, Scope::ServersAnd(link.client), heartbeats.sent, slack::PROGRESS));
         match response.error {
             ErrorCode::None if request.member_epoch.0 >= 0 => {
                 self.heartbeats.insert(
@@ -58,7 +54,7 @@ impl Rule for ShareMembers {
                 );
                 if let Some(settings) = model.share_settings_since(group, link.server, sent) {
                     let interval = response.heartbeat_interval.as_millis();
-                    context.observe(
+                    ctx.observe(
                         settings::SHARE_HEARTBEAT,
                         interval,
                         settings.heartbeat_interval.as_millis(),
@@ -66,26 +62,26 @@ impl Rule for ShareMembers {
                     );
                 }
                 if response.member_epoch < request.member_epoch {
-                    violation!(context, coordinator, Check::G2 => "a share member's epoch decreased",
+                    violation!(ctx, coordinator, Check::G2 => "a share member's epoch decreased",
                         "gave {client} epoch {} after {} in share group {group}",
                         response.member_epoch, request.member_epoch);
                 }
             }
             ErrorCode::None if is_known => {
-                violation!(context, coordinator, Check::G6 => "a member that left stays in its share group",
+                violation!(ctx, coordinator, Check::G6 => "a member that left stays in its share group",
                     "did not remove {client} from share group {group}");
             }
             error @ (ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch)
                 if is_known && !model.contract.is_from_wire =>
             {
-                violation!(context, coordinator, Check::G3 => "the heartbeat of a share member was rejected",
+                violation!(ctx, coordinator, Check::G3 => "the heartbeat of a share member was rejected",
                     "answered {client} in share group {group} with {}", error_name(error));
             }
             _ => {}
         }
     }
 
-    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, ctx: &mut Context<'_>, model: &Model, event: &Event) {
         match event {
             Event::ShareMemberChanged(event) => {
                 if let Some(stray) = event
@@ -94,22 +90,22 @@ impl Rule for ShareMembers {
                     .find(|id| !is_subscribed(model, &event.topics, **id))
                 {
                     let category = "a share member was assigned a topic that it does not subscribe to";
-                    violation!(context, context.name(), Check::G7 => category,
+                    violation!(ctx, ctx.name(), Check::G7 => category,
                         "assigned {} to member {} of share group {}", model.label(*stray), event.member, event.group);
                 }
             }
             Event::ShareMemberRemoved(event) => {
                 let heartbeats = self.heartbeats.remove(&(event.group.clone(), event.member.clone()));
-                if let Some(heartbeats) = heartbeats.filter(|heartbeats| heartbeats.coordinator == context.node)
+                if let Some(heartbeats) = heartbeats.filter(|heartbeats| heartbeats.coordinator == ctx.node)
                     && event.cause == RemovalCause::SessionTimeout
-                    && let Some(settings) = model.share_settings_since(&event.group, context.node, heartbeats.sent)
+                    && let Some(settings) = model.share_settings_since(&event.group, ctx.node, heartbeats.sent)
                     && let Some(client) = model.shares.node_of(&event.group, &event.member)
-                    && (context.is_early(context.node, heartbeats.sent, settings.session_timeout)
+                    && (ctx.is_early(ctx.node, heartbeats.sent, settings.session_timeout)
                         || !model.contract.is_from_wire
-                            && was_calm(context, Scope::ServersAnd(client), heartbeats.sent, slack::RECOVERY))
+                            && was_calm(ctx, Scope::ServersAnd(client), heartbeats.sent, slack::RECOVERY))
                 {
-                    let client = context.nodes.named(client);
-                    violation!(context, context.name(), Check::G6 => "a live member was removed from its share group",
+                    let client = ctx.nodes.named(client);
+                    violation!(ctx, ctx.name(), Check::G6 => "a live member was removed from its share group",
                         "removed {client} from share group {}, after its heartbeat at {}", event.group, heartbeats.sent);
                 }
             }
@@ -117,9 +113,9 @@ impl Rule for ShareMembers {
         }
     }
 
-    fn tick(&mut self, context: &mut Context<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
+    fn tick(&mut self, ctx: &mut Context<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
         for (id, group) in model.shares.groups.iter().filter(|_| !model.contract.is_from_wire) {
-            check_assignment(context, model, id, group);
+            check_assignment(ctx, model, id, group);
         }
     }
 }
@@ -131,8 +127,8 @@ fn is_subscribed(model: &Model, topics: &[TopicName], partition: TopicPartition)
 
 /// Checks that every member has a partition and every partition has a member, once the group and its topics have been
 /// stable for a while.
-fn check_assignment(context: &mut Context<'_>, model: &Model, id: &GroupId, group: &ShareGroup) {
-    let nodes = context.nodes;
+fn check_assignment(ctx: &mut Context<'_>, model: &Model, id: &GroupId, group: &ShareGroup) {
+    let nodes = ctx.nodes;
     let settings = model.share_settings(id);
     let mut shares = Vec::new();
     let mut since = group
@@ -159,7 +155,7 @@ fn check_assignment(context: &mut Context<'_>, model: &Model, id: &GroupId, grou
         .any(|member| member.is_joined && !member.is_live(nodes))
         || !context
             .is_overdue(Deadline::new(Scope::Everyone, Excuses::AnyFault, since, budget).backing_off(slack::RECOVERY))
-        || !was_calm(context, Scope::Servers, SimTime(0), RETRIES)
+        || !was_calm(ctx, Scope::Servers, SimTime(0), RETRIES)
     {
         return;
     }
@@ -171,11 +167,11 @@ fn check_assignment(context: &mut Context<'_>, model: &Model, id: &GroupId, grou
                 .filter(|member| is_subscribed(model, &member.topics, log.id))
         };
         if let Some(idle) = readers().find(|member| member.assigned.is_empty()) {
-            return violation!(context, nodes.named(idle.node), Check::G7 => "a share member has no partition",
+            return violation!(ctx, nodes.named(idle.node), Check::G7 => "a share member has no partition",
                 "has no assignment in share group {id}, unchanged since {since}");
         }
         if readers().next().is_some() && !readers().any(|member| member.assigned.contains(&log.id)) {
-            return context.bare_violation(Check::G7, "no share member has a subscribed partition", || {
+            return ctx.bare_violation(Check::G7, "no share member has a subscribed partition", || {
                 format!(
                     "{} is not assigned in share group {id}, unchanged since {since}",
                     log.label

@@ -31,8 +31,8 @@ const RETRIES: Duration = Duration::from_secs(20);
 
 /// Whether the nodes in `who` have been free of faults from the time `since - before` until now. If so, no fault
 /// excuses a failure in that period.
-fn was_calm(context: &Context<'_>, who: Scope, since: SimTime, before: Duration) -> bool {
-    let period = (context.at.time.since(since) + before).min(context.at.time.since(SimTime(0)));
-    context.is_overdue(Deadline::recovery(who, Excuses::AnyFault, period))
-        && !context.is_excused(who, Excuses::Downtime, context.ago(period), context.at.time)
+fn was_calm(ctx: &Context<'_>, who: Scope, since: SimTime, before: Duration) -> bool {
+    let period = (ctx.at.time.since(since) + before).min(ctx.at.time.since(SimTime(0)));
+    ctx.is_overdue(Deadline::recovery(who, Excuses::AnyFault, period))
+        && !context.is_excused(who, Excuses::Downtime, ctx.ago(period), ctx.at.time)
 }

@@ -33,7 +33,7 @@ impl Rule for ShareOutcomes {
 
     fn share_changed(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         share: &SharePartition,
         change: &SharePartitionChange,
@@ -41,24 +41,18 @@ impl Rule for ShareOutcomes {
         let SharePartitionChange::Records(change) = change else {
             return;
         };
-        let name = context.name();
+        let name = ctx.name();
         if change.cause == RecordCause::DeadLettered
             && let Some(offset) =
                 offsets(change.first_offset, change.last_offset).find(|offset| !share.has_dead_letter(model, *offset))
         {
-            share.violation(context, model, offset, NO_LETTER, || {
+            share.violation(ctx, model, offset, NO_LETTER, || {
                 format!("{name} archived offset {offset} before a dead letter for it was committed")
             });
         }
     }
 
-    fn dead_letter_appended(
-        &mut self,
-        context: &mut Context<'_>,
-        model: &Model,
-        log: TopicPartition,
-        letter: &DeadLetter,
-    ) {
+    fn dead_letter_appended(&mut self, ctx: &mut Context<'_>, model: &Model, log: TopicPartition, letter: &DeadLetter) {
         let offset = letter.offset;
         let share = model
             .shares
@@ -80,7 +74,7 @@ impl Rule for ShareOutcomes {
             original.is_some_and(|original| original.visible && !original.is_removed)
                 && offset >= source.deleted_below
                 && source.deleted.is_none()
-                && was_calm(context, Scope::Servers, since, RETRIES)
+                && was_calm(ctx, Scope::Servers, since, RETRIES)
         };
         let category = match (archiving, settings) {
             (None, _) => "a dead letter stands for no rejected or exhausted delivery",
@@ -97,15 +91,15 @@ impl Rule for ShareOutcomes {
             }
             _ => return,
         };
-        share.violation(context, model, offset, (Check::Provenance, category), || {
+        share.violation(ctx, model, offset, (Check::Provenance, category), || {
             format!("{} has a wrong dead letter for offset {offset}", model.label(log))
         });
     }
 
-    fn finish(&mut self, context: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
+    fn finish(&mut self, ctx: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
         for (id, group) in &model.shares.groups {
             for share in group.partitions.values() {
-                report_endings(context, model, group, share);
+                report_endings(ctx, model, group, share);
             }
             self.note_idleness(model, id, group);
         }
@@ -146,7 +140,7 @@ impl ShareOutcomes {
     }
 }
 
-fn report_endings(context: &mut Context<'_>, model: &Model, group: &ShareGroup, share: &SharePartition) {
+fn report_endings(ctx: &mut Context<'_>, model: &Model, group: &ShareGroup, share: &SharePartition) {
     let settings = model.share_settings(&share.group);
     let log = share.log(model);
     for (offset, _) in log.committed_log.records.kept() {
@@ -155,9 +149,9 @@ fn report_endings(context: &mut Context<'_>, model: &Model, group: &ShareGroup, 
             committed.is_some_and(|record| record.is_for_programs(settings.isolation))
         });
         let Some((at, ending)) = ending else { continue };
-        let context = &mut context.earlier(at);
+        let ctx = &mut ctx.earlier(at);
         if matches!(ending, Ending::Rejected | Ending::Exhausted(_)) {
-            check_dead_letter(context, model, share, offset);
+            check_dead_letter(ctx, model, share, offset);
         }
         let (check, category, clause) = match ending {
             _ if share.record(offset).is_some_and(|record| record.successes > 0) => continue,
@@ -183,14 +177,14 @@ fn report_endings(context: &mut Context<'_>, model: &Model, group: &ShareGroup, 
             }
             Ending::BeforeStart(_) | Ending::ResetAgain(_) => continue,
         };
-        share.report(context, model, offset, (check, category), clause.into(), || {
+        share.report(ctx, model, offset, (check, category), clause.into(), || {
             format!("offset {offset} {}", share.describe(offset, ending))
         });
     }
 }
 
 /// Checks that an archived record has its dead letter. `context` must be set to the time when the record was archived.
-fn check_dead_letter(context: &mut Context<'_>, model: &Model, share: &SharePartition, offset: Offset) {
+fn check_dead_letter(ctx: &mut Context<'_>, model: &Model, share: &SharePartition, offset: Offset) {
     let (Some(topic), Some(record)) = (
         model.share_settings(&share.group).dead_letter_topic,
         share.record(offset),
@@ -208,7 +202,7 @@ fn check_dead_letter(context: &mut Context<'_>, model: &Model, share: &SharePart
     let prefix = &model.config.errors_deadletterqueue_topic_name_prefix;
     let log = model
         .partitions_of(topic)
-        .find(|log| log.created <= Some(since) && log.deleted.is_none_or(|at| at > context.at));
+        .find(|log| log.created <= Some(since) && log.deleted.is_none_or(|at| at > ctx.at));
     let error = record.steps.iter().rev().find_map(|step| match step.action {
         Action::Changed {
             cause: RecordCause::DeadLetterFailed(error),
@@ -222,17 +216,17 @@ fn check_dead_letter(context: &mut Context<'_>, model: &Model, share: &SharePart
         Some(log) if !log.guarantee.errors_deadletterqueue_group_enable || log.guarantee.since > since => {
             Some(format!("{topic} lacked errors.deadletterqueue.group.enable"))
         }
-        Some(_) if error == Some(ErrorCode::MessageTooLarge) || !was_calm(context, Scope::Servers, since, RETRIES) => {
+        Some(_) if error == Some(ErrorCode::MessageTooLarge) || !was_calm(ctx, Scope::Servers, since, RETRIES) => {
             Some(error.map_or("a fault hit the brokers".to_owned(), |error| {
                 format!("the write failed with {}", error_name(error))
             }))
         }
         Some(_) => None,
     };
-    let classification = obstacle.as_ref().map_or(Classification::Violation, |why| {
+    let class = obstacle.as_ref().map_or(Classification::Violation, |why| {
         Classification::allowed(Clause::DeadLetterUnwritable, why)
     });
-    share.report(context, model, offset, NO_LETTER, classification, || {
+    share.report(ctx, model, offset, NO_LETTER, class, || {
         let why = obstacle.map(|why| format!(", because {why}")).unwrap_or_default();
         format!("offset {offset} was archived without a dead letter in {topic}{why}")
     });

@@ -27,7 +27,7 @@ pub(crate) struct ShareProcessing {
 impl Rule for ShareProcessing {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn share_step(&mut self, context: &mut Context<'_>, model: &Model, event: &ShareEvent) {
+    fn share_step(&mut self, ctx: &mut Context<'_>, model: &Model, event: &ShareEvent) {
         let ShareStep::ProcessEnded(ended) = &event.step else {
             return;
         };
@@ -40,9 +40,9 @@ impl Rule for ShareProcessing {
             return;
         };
         if record.successes == 0 {
-            return self.check_order(context, model, share, &ended.processing);
+            return self.check_order(ctx, model, share, &ended.processing);
         }
-        let (flaw, classification) = if record.successes < record.polls {
+        let (flaw, class) = if record.successes < record.polls {
             (
                 (Check::Reprocessed, "a redelivered record was processed again"),
                 Clause::Redelivery.into(),
@@ -56,13 +56,13 @@ impl Rule for ShareProcessing {
                 Classification::Violation,
             )
         };
-        let name = context.name();
-        share.report(context, model, offset, flaw, classification, || {
+        let name = ctx.name();
+        share.report(ctx, model, offset, flaw, class, || {
             format!("{name} processed offset {offset} again")
         });
     }
 
-    fn finish(&mut self, context: &mut Context<'_>, model: &Model, end: &Finish<'_>) {
+    fn finish(&mut self, ctx: &mut Context<'_>, model: &Model, end: &Finish<'_>) {
         for share in model.shares.partitions().filter(|_| end.cut_off.is_none()) {
             let committed_log = &share.log(model).committed_log;
             for offset in offsets(Offset::ZERO, committed_log.end().plus(-1)) {
@@ -72,14 +72,14 @@ impl Rule for ShareProcessing {
                     && let Some(client) = record.accepted_by()
                     && let Some(workers) = model.groups.workers.of(client)
                 {
-                    let classification = if workers.commit == CommitMode::Before {
+                    let class = if workers.commit == CommitMode::Before {
                         Clause::CommitBeforeProcessing.into()
                     } else {
                         Classification::Violation
                     };
-                    let name = context.nodes.named(client);
+                    let name = ctx.nodes.named(client);
                     let flaw = (Check::SkippedProcessing, "a record was accepted, but never processed");
-                    share.report(&mut context.earlier(at), model, offset, flaw, classification, || {
+                    share.report(&mut ctx.earlier(at), model, offset, flaw, class, || {
                         format!("{name} accepted offset {offset}, and no member ever processed it")
                     });
                 }
@@ -89,13 +89,7 @@ impl Rule for ShareProcessing {
 }
 
 impl ShareProcessing {
-    fn check_order(
-        &mut self,
-        context: &mut Context<'_>,
-        model: &Model,
-        share: &SharePartition,
-        processing: &Processing,
-    ) {
+    fn check_order(&mut self, ctx: &mut Context<'_>, model: &Model, share: &SharePartition, processing: &Processing) {
         let sends = &model.sends;
         let Some(send) = processing
             .uid
@@ -117,9 +111,9 @@ impl ShareProcessing {
         }
         let late = self.late.entry(share.group.clone()).or_default();
         late.insert(sends.sends.at(send).uid, Cause::ShareGroup);
-        let name = context.name();
+        let name = ctx.name();
         let flaw = (Check::RetryKeyOrder, "records of one key were processed out of order");
-        share.report(context, model, offset, flaw, Clause::SharedPartition.into(), || {
+        share.report(ctx, model, offset, flaw, Clause::SharedPartition.into(), || {
             format!("{name} processed offset {offset} after offset {latest}, which has the same key")
         });
     }

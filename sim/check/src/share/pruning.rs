@@ -19,15 +19,15 @@ pub(crate) struct Pruning;
 impl Rule for Pruning {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, ctx: &mut Context<'_>, model: &Model, event: &Event) {
         if let Event::LogStartRaised(payload) = event
             && let Some((share, snapshot)) =
                 snapshots(model, payload.partition).find(|(_, snapshot)| *snapshot < payload.to)
             && let Some(log) = model.find(payload.partition)
             && !log.is_damaged(Harm::LostRecords.over(snapshot..NO_END))
         {
-            let name = context.name();
-            violation!(context, log, Check::C1 => "the latest snapshot of a share partition was deleted",
+            let name = ctx.name();
+            violation!(ctx, log, Check::C1 => "the latest snapshot of a share partition was deleted",
                 "{name} deleted the records below offset {}, but offset {snapshot} has the state of {} in share group {}",
                 payload.to, model.label(share.id), share.group);
         }
@@ -46,7 +46,7 @@ impl Rule for PruningProgress {
 
     fn share_stored(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         share: &SharePartition,
         write: &ShareStateWritten,
@@ -59,11 +59,11 @@ impl Rule for PruningProgress {
         let needed = others.map(|(_, snapshot)| snapshot).fold(offset, Offset::min);
         let redundant = self.redundant.entry(log).or_default();
         if redundant.last().is_none_or(|(_, last)| *last < needed) {
-            redundant.push((context.at.time, needed));
+            redundant.push((ctx.at.time, needed));
         }
     }
 
-    fn calm_tick(&mut self, context: &mut Context<'_>, model: &Model, calm: Calm) {
+    fn calm_tick(&mut self, ctx: &mut Context<'_>, model: &Model, calm: Calm) {
         for (id, redundant) in self.redundant.iter_mut() {
             let Some(log) = model.find(*id) else { continue };
             let budget = millis(model.config.share_coordinator_state_topic_prune_interval_ms) * 2 + slack::PROGRESS;
@@ -71,9 +71,9 @@ impl Rule for PruningProgress {
                 *offset > log.deleted_below && !log.is_damaged(Harm::LostRecords.since(*since))
             });
             if let Some(&(since, offset)) = redundant.first()
-                && calm.is_late(context, since, budget)
+                && calm.is_late(ctx, since, budget)
             {
-                violation!(context, log, Check::L10 => "the share state log is not pruned",
+                violation!(ctx, log, Check::L10 => "the share state log is not pruned",
                     "it starts at offset {}, although the records below {offset} have been redundant since {since}",
                     log.deleted_below);
                 redundant.clear();

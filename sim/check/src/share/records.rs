@@ -25,7 +25,7 @@ impl Rule for RecordStates {
 
     fn share_changed(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         share: &SharePartition,
         change: &SharePartitionChange,
@@ -33,13 +33,13 @@ impl Rule for RecordStates {
         let SharePartitionChange::Records(change) = change else {
             return;
         };
-        let name = context.name();
-        let Some(leader) = share.leader(context.nodes, context.node) else {
+        let name = ctx.name();
+        let Some(leader) = share.leader(ctx.nodes, ctx.node) else {
             let flaw = (
                 Check::WrongRecordState,
                 "a broker used a share partition that it had not loaded",
             );
-            return share.violation(context, model, change.first_offset, flaw, || {
+            return share.violation(ctx, model, change.first_offset, flaw, || {
                 format!("{name} has not loaded it")
             });
         };
@@ -47,13 +47,13 @@ impl Rule for RecordStates {
             model,
             share,
             leader,
-            settings: model.share_settings_since(&share.group, context.node, leader.loaded.time),
+            settings: model.share_settings_since(&share.group, ctx.node, leader.loaded.time),
             change,
         };
         for offset in offsets(change.first_offset, change.last_offset) {
             let before = leader.record(offset);
-            if let Some(flaw) = transition.flaw(context, offset, before) {
-                share.violation(context, model, offset, flaw, || {
+            if let Some(flaw) = transition.flaw(ctx, offset, before) {
+                share.violation(ctx, model, offset, flaw, || {
                     format!(
                         "{name} changed offset {offset} from {:?} with delivery count {} to {:?} with count {}, at start \
                          offset {}",
@@ -62,11 +62,11 @@ impl Rule for RecordStates {
                 });
             }
         }
-        transition.check_window(context);
+        transition.check_window(ctx);
     }
 
-    fn tick(&mut self, context: &mut Context<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
-        let nodes = context.nodes;
+    fn tick(&mut self, ctx: &mut Context<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
+        let nodes = ctx.nodes;
         for share in model.shares.partitions() {
             let log = share.log(model);
             for (node, leader) in share.leaders(nodes) {
@@ -75,7 +75,7 @@ impl Rule for RecordStates {
                     .any(|replica| replica.node == node && replica.leading.is_none() && replica.epoch > leader.epoch)
                 {
                     let flaw = (Check::WrongRecordState, "a follower keeps a share partition");
-                    share.violation(context, model, leader.start, flaw, || {
+                    share.violation(ctx, model, leader.start, flaw, || {
                         format!(
                             "{} still has the state that it loaded in leader epoch {}",
                             nodes.named(node),
@@ -116,7 +116,7 @@ struct Transition<'a> {
 }
 
 impl Transition<'_> {
-    fn flaw(&self, context: &Context<'_>, offset: Offset, before: &InFlight) -> Option<Flaw> {
+    fn flaw(&self, ctx: &Context<'_>, offset: Offset, before: &InFlight) -> Option<Flaw> {
         let change = self.change;
         let is_acquisition = matches!(change.cause, RecordCause::Acquired { .. });
         if is_acquisition && before.state == Acquired {
@@ -135,10 +135,10 @@ impl Transition<'_> {
             "a record got a state that its group's configs do not call for"
         } else if !self.is_requested(offset) {
             "a record was acknowledged in a way that its holder had not asked for"
-        } else if change.cause == RecordCause::RolledBack && self.could_write(context, before) {
+        } else if change.cause == RecordCause::RolledBack && self.could_write(ctx, before) {
             "an acknowledgement was undone without a fault"
         } else {
-            return self.conflict_with_log(context, offset);
+            return self.conflict_with_log(ctx, offset);
         };
         Some((Check::WrongRecordState, category))
     }
@@ -179,19 +179,19 @@ impl Transition<'_> {
         acknowledgement(self.change.cause).is_none_or(|kind| request(kind).is_some())
     }
 
-    fn could_write(&self, context: &Context<'_>, before: &InFlight) -> bool {
-        was_calm(context, Scope::Servers, before.changed.time, RETRIES)
+    fn could_write(&self, ctx: &Context<'_>, before: &InFlight) -> bool {
+        was_calm(ctx, Scope::Servers, before.changed.time, RETRIES)
             && self.share.accepts_writes(self.model, self.leader)
     }
 
     /// Compares the change with the record that the log has at this offset.
-    fn conflict_with_log(&self, context: &Context<'_>, offset: Offset) -> Option<Flaw> {
+    fn conflict_with_log(&self, ctx: &Context<'_>, offset: Offset) -> Option<Flaw> {
         let log = self.share.log(self.model);
         let marker_harms = [Harm::LostMarker, Harm::MissedMarker];
         if self.share.is_reused(self.model, offset) || marker_harms.iter().any(|harm| log.is_damaged(harm.at(offset))) {
             return None;
         }
-        let replica = log.replica_on(context.node)?;
+        let replica = log.replica_on(ctx.node)?;
         let record = log.committed_log.at(offset);
         let isolation = self.settings?.isolation;
         let is_unread = match self.change.cause {
@@ -220,7 +220,7 @@ impl Transition<'_> {
     }
 
     /// Checks the limit on record locks, which may be exceeded only to reach the end of a batch.
-    fn check_window(&self, context: &mut Context<'_>) {
+    fn check_window(&self, ctx: &mut Context<'_>) {
         let last = self.change.last_offset;
         let committed_log = &self.share.log(self.model).committed_log;
         if let RecordCause::Acquired { .. } = self.change.cause
@@ -230,7 +230,7 @@ impl Transition<'_> {
             && let Some(batch) = committed_log.batches.get(committed_log.count_below(last))
         {
             let window = batch.base.0 - self.leader.start.0 + 1;
-            context.observe(settings::RECORD_LOCKS, window, limit.into(), context.node);
+            ctx.observe(settings::RECORD_LOCKS, window, limit.into(), ctx.node);
         }
     }
 }

@@ -19,7 +19,7 @@ impl Rule for Redeliveries {
 
     fn share_changed(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         share: &SharePartition,
         change: &SharePartitionChange,
@@ -28,14 +28,14 @@ impl Rule for Redeliveries {
             && let RecordCause::Acquired { .. } = change.cause
         {
             for offset in offsets(change.first_offset, change.last_offset) {
-                check(context, model, share, offset, (context.node, context.at.time));
+                check(ctx, model, share, offset, (ctx.node, ctx.at.time));
             }
         }
     }
 
     /// Covers acquisitions without an event, as on a real broker. All that is known then is that the record was
     /// acquired after the request was sent.
-    fn share_response_sent(&mut self, context: &mut Context<'_>, model: &Model, exchange: ShareExchange<'_>) {
+    fn share_response_sent(&mut self, ctx: &mut Context<'_>, model: &Model, exchange: ShareExchange<'_>) {
         let (Request::ShareFetch(request), Response::ShareFetch(response)) = (exchange.request, exchange.response)
         else {
             return;
@@ -51,7 +51,7 @@ impl Rule for Redeliveries {
             {
                 let mut steps = share.record(offset).into_iter().flat_map(|record| &record.steps);
                 if !steps.any(|step| step.at.time >= exchange.sent && matches!(step.action, Action::Changed { .. })) {
-                    check(context, model, share, offset, (exchange.link.server, exchange.sent));
+                    check(ctx, model, share, offset, (exchange.link.server, exchange.sent));
                 }
             }
         }
@@ -59,7 +59,7 @@ impl Rule for Redeliveries {
 }
 
 fn check(
-    context: &mut Context<'_>,
+    ctx: &mut Context<'_>,
     model: &Model,
     share: &SharePartition,
     offset: Offset,
@@ -74,8 +74,8 @@ fn check(
     if offset < share.log(model).deleted_below {
         return;
     }
-    let nodes = context.nodes;
-    let classification = if share.epoch_of(model, nodes, leader) < confirmed.leader_epoch {
+    let nodes = ctx.nodes;
+    let class = if share.epoch_of(model, nodes, leader) < confirmed.leader_epoch {
         Clause::DeposedShareLeader.into()
     } else {
         share
@@ -83,7 +83,7 @@ fn check(
             .or_else(|| share.after_reinitialization(confirmed.sent))
     };
     let flaw = (Check::FinishedRedelivered, "a finished record was delivered again");
-    share.report(context, model, offset, flaw, classification, || {
+    share.report(ctx, model, offset, flaw, class, || {
         let [leader, confirmer, client] = [leader, confirmed.leader, confirmed.client].map(|node| nodes.named(node));
         format!(
             "{leader} delivered offset {offset}, whose acknowledgement {confirmer} had confirmed to {client} at {}",

@@ -22,7 +22,7 @@ pub(crate) struct ShareResponses;
 impl Rule for ShareResponses {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn share_response_sent(&mut self, context: &mut Context<'_>, model: &Model, exchange: ShareExchange<'_>) {
+    fn share_response_sent(&mut self, ctx: &mut Context<'_>, model: &Model, exchange: ShareExchange<'_>) {
         let Some(request) = SessionRequest::of(exchange.request) else {
             return;
         };
@@ -35,9 +35,9 @@ impl Rule for ShareResponses {
         };
         for (partition, batches) in request.partitions {
             match (reply(*partition), acknowledge_result(exchange.response, *partition)) {
-                (Some(reply), Some(ErrorCode::None)) => reply.check_success(context, batches),
+                (Some(reply), Some(ErrorCode::None)) => reply.check_success(ctx, batches),
                 (Some(reply), Some(error @ ErrorCode::InvalidRecordState)) => {
-                    reply.check_refusal(context, request.member, batches, error)
+                    reply.check_refusal(ctx, request.member, batches, error)
                 }
                 _ => {}
             }
@@ -47,13 +47,13 @@ impl Rule for ShareResponses {
         };
         for result in &response.partitions {
             if let Some(reply) = reply(result.partition) {
-                reply.check_acquired(context, result, response.acquisition_lock_timeout_ms);
+                reply.check_acquired(ctx, result, response.acquisition_lock_timeout_ms);
             }
         }
         let ranges = response.partitions.iter().flat_map(|result| &result.acquired);
         let count: i64 = ranges.map(|range| range.last_offset.0 - range.first_offset.0 + 1).sum();
         if fetch.acquire_mode == AcquireMode::RecordLimit || fetch.max_records == 0 {
-            context.observe(
+            ctx.observe(
                 settings::ACQUIRED_RECORDS,
                 count,
                 fetch.max_records.into(),
@@ -93,7 +93,7 @@ impl PartitionResponse<'_> {
             })
     }
 
-    fn check_success(&self, context: &mut Context<'_>, batches: &[AcknowledgementBatch]) {
+    fn check_success(&self, ctx: &mut Context<'_>, batches: &[AcknowledgementBatch]) {
         let PartitionResponse { model, share, exchange } = *self;
         let flaw = share.acknowledged(batches).find_map(|(offset, kind)| {
             let flaw = match self
@@ -118,18 +118,18 @@ impl PartitionResponse<'_> {
             Some((offset, kind, flaw))
         });
         if let Some((offset, kind, flaw)) = flaw {
-            self.report(context, offset, flaw, &format!("confirmed {kind:?}"));
+            self.report(ctx, offset, flaw, &format!("confirmed {kind:?}"));
         }
     }
 
     fn check_refusal(
         &self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         member: &MemberId,
         batches: &[AcknowledgementBatch],
         error: ErrorCode,
     ) {
-        let Some(leader) = self.share.leader(context.nodes, self.exchange.link.server) else {
+        let Some(leader) = self.share.leader(ctx.nodes, self.exchange.link.server) else {
             return;
         };
         let may_renew = self.model.share_settings(&self.share.group).may_renew;
@@ -148,16 +148,11 @@ impl PartitionResponse<'_> {
                 Check::WrongResponse,
                 "a leader refused the acknowledgements of a record's holder",
             );
-            self.report(
-                context,
-                last.last_offset,
-                flaw,
-                &format!("returned {}", error_name(error)),
-            );
+            self.report(ctx, last.last_offset, flaw, &format!("returned {}", error_name(error)));
         }
     }
 
-    fn check_acquired(&self, context: &mut Context<'_>, result: &ShareFetchPartitionResponse, lock_ms: u32) {
+    fn check_acquired(&self, ctx: &mut Context<'_>, result: &ShareFetchPartitionResponse, lock_ms: u32) {
         let PartitionResponse { model, share, exchange } = *self;
         let committed_log = &share.log(model).committed_log;
         let mut next = Offset::ZERO;
@@ -183,26 +178,26 @@ impl PartitionResponse<'_> {
             });
             if let Some((offset, category)) = flaw {
                 let action = format!("returned delivery count {}", range.delivery_count);
-                self.report(context, offset, (Check::WrongResponse, category), &action);
+                self.report(ctx, offset, (Check::WrongResponse, category), &action);
             }
             next = range.last_offset.next();
         }
-        if let Some(leader) = share.leader(context.nodes, exchange.link.server)
+        if let Some(leader) = share.leader(ctx.nodes, exchange.link.server)
             && let Some(settings) = model.share_settings_since(&share.group, exchange.link.server, leader.loaded.time)
         {
-            context.observe(
+            ctx.observe(
                 settings::LOCK_DURATION,
                 lock_ms.into(),
                 settings.lock.as_millis(),
                 exchange.link,
             );
-            self.check_last_delivery(context, &result.acquired, settings.delivery_limit);
+            self.check_last_delivery(ctx, &result.acquired, settings.delivery_limit);
         }
     }
 
     /// Checks that a record's last delivery contains no other records, so that a poison record cannot use up its
     /// neighbours' deliveries. Kafka never splits a second delivery, so this needs a limit above 2.
-    fn check_last_delivery(&self, context: &mut Context<'_>, acquired: &[AcquiredRecords], limit: u16) {
+    fn check_last_delivery(&self, ctx: &mut Context<'_>, acquired: &[AcquiredRecords], limit: u16) {
         if limit > 2
             && let Some(last) = acquired.iter().find(|range| range.delivery_count == limit)
             && (acquired.len() > 1 || last.first_offset < last.last_offset)
@@ -212,7 +207,7 @@ impl PartitionResponse<'_> {
                 "the last delivery of a record came with other records",
             );
             self.report(
-                context,
+                ctx,
                 last.first_offset,
                 flaw,
                 &format!("returned delivery count {limit}"),
@@ -220,10 +215,10 @@ impl PartitionResponse<'_> {
         }
     }
 
-    fn report(&self, context: &mut Context<'_>, offset: Offset, flaw: (Check, &str), action: &str) {
+    fn report(&self, ctx: &mut Context<'_>, offset: Offset, flaw: (Check, &str), action: &str) {
         let ShareExchange { link, sent, .. } = self.exchange;
-        let [client, server] = [link.client, link.server].map(|node| context.nodes.named(node));
-        self.share.violation(context, self.model, offset, flaw, || {
+        let [client, server] = [link.client, link.server].map(|node| ctx.nodes.named(node));
+        self.share.violation(ctx, self.model, offset, flaw, || {
             format!("{server} {action} for offset {offset}, to a request that {client} sent at {sent}")
         });
     }

@@ -29,21 +29,21 @@ struct Session {
 impl Rule for ShareSessions {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn event(&mut self, context: &mut Context<'_>, _: &Model, event: &Event) {
+    fn event(&mut self, ctx: &mut Context<'_>, _: &Model, event: &Event) {
         if let Event::ShareSessionClosed(payload) = event {
             self.open
-                .remove(&(context.node, payload.group.clone(), payload.member.clone()));
+                .remove(&(ctx.node, payload.group.clone(), payload.member.clone()));
         }
     }
 
-    fn share_response_sent(&mut self, context: &mut Context<'_>, model: &Model, exchange: ShareExchange<'_>) {
+    fn share_response_sent(&mut self, ctx: &mut Context<'_>, model: &Model, exchange: ShareExchange<'_>) {
         let (request, error) = match (SessionRequest::of(exchange.request), exchange.response) {
             (Some(request), Response::ShareFetch(response)) => (request, response.error),
             (Some(request), Response::ShareAcknowledge(response)) => (request, response.error),
             _ => return,
         };
         let ShareExchange { link, sent, .. } = exchange;
-        let now = context.at.time;
+        let now = ctx.at.time;
         let key = (link.server, request.group.clone(), request.member.clone());
         let epoch = request.epoch.0;
         if epoch == 0 && error.is_ok() {
@@ -73,10 +73,10 @@ impl Rule for ShareSessions {
             None
         };
         if let Some(category) =
-            category.filter(|_| was_calm(context, Scope::ServersAnd(link.client), session.used, slack::PROGRESS))
+            category.filter(|_| was_calm(ctx, Scope::ServersAnd(link.client), session.used, slack::PROGRESS))
         {
-            let [client, server] = [link.client, link.server].map(|node| context.nodes.named(node));
-            violation!(context, client, Check::WrongResponse => category,
+            let [client, server] = [link.client, link.server].map(|node| ctx.nodes.named(node));
+            violation!(ctx, client, Check::WrongResponse => category,
                 "sent session epoch {epoch} to {server} at {sent}, and {} was next", session.next_epoch);
         }
         if !error.is_ok() {
@@ -92,7 +92,7 @@ impl Rule for ShareSessions {
             session
                 .partitions
                 .retain(|partition| epoch == 0 || !fetch.forgotten.contains(partition));
-            session.check_fetch(context, model, exchange, response);
+            session.check_fetch(ctx, model, exchange, response);
         }
     }
 }
@@ -100,19 +100,19 @@ impl Rule for ShareSessions {
 impl Session {
     fn check_fetch(
         &self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         exchange: ShareExchange<'_>,
         response: &ShareFetchResponse,
     ) {
         let ShareExchange { link, sent, .. } = exchange;
-        let [client, server] = [link.client, link.server].map(|node| context.nodes.named(node));
-        let is_calm = |context: &Context<'_>| was_calm(context, Scope::ServersAnd(link.client), sent, RETRIES);
+        let [client, server] = [link.client, link.server].map(|node| ctx.nodes.named(node));
+        let is_calm = |ctx: &Context<'_>| was_calm(ctx, Scope::ServersAnd(link.client), sent, RETRIES);
         let mut delivering = response.partitions.iter().filter(|result| !result.acquired.is_empty());
         if let Some(stray) = delivering.find(|result| !self.partitions.contains(&result.partition))
-            && is_calm(context)
+            && is_calm(ctx)
         {
-            violation!(context, server, Check::WrongResponse => "a fetch acquired records outside its share session",
+            violation!(ctx, server, Check::WrongResponse => "a fetch acquired records outside its share session",
                 "gave {client} records of {}", model.label(stray.partition));
         }
     }

@@ -20,12 +20,12 @@ impl Rule for StartOffsets {
 
     fn share_changed(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         share: &SharePartition,
         change: &SharePartitionChange,
     ) {
-        match (change, share.leader(context.nodes, context.node)) {
+        match (change, share.leader(ctx.nodes, ctx.node)) {
             (
                 SharePartitionChange::Loaded {
                     start_offset,
@@ -34,16 +34,16 @@ impl Rule for StartOffsets {
                 },
                 _,
             ) => {
-                check_reset(context, model, share, *start_offset);
+                check_reset(ctx, model, share, *start_offset);
             }
-            (SharePartitionChange::StartMoved { to }, Some(leader)) => check_move(context, model, share, leader, *to),
+            (SharePartitionChange::StartMoved { to }, Some(leader)) => check_move(ctx, model, share, leader, *to),
             _ => {}
         }
     }
 
     fn share_stored(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         share: &SharePartition,
         write: &ShareStateWritten,
@@ -67,7 +67,7 @@ impl Rule for StartOffsets {
         let [before, after] =
             [before, start].map(|offset| offset.map_or("none".to_owned(), |offset| offset.to_string()));
         share.violation(
-            context,
+            ctx,
             model,
             start.unwrap_or_default(),
             (Check::WrongStartOffset, category),
@@ -82,8 +82,8 @@ impl Rule for StartOffsets {
     }
 }
 
-fn check_move(context: &mut Context<'_>, model: &Model, share: &SharePartition, leader: &Leader, to: Offset) {
-    let name = context.name();
+fn check_move(ctx: &mut Context<'_>, model: &Model, share: &SharePartition, leader: &Leader, to: Offset) {
+    let name = ctx.name();
     let from = leader.start;
     let mut passed = offsets(from.max(share.log(model).deleted_below), to.plus(-1));
     let is_unwritten = |offset: &Offset| {
@@ -104,16 +104,16 @@ fn check_move(context: &mut Context<'_>, model: &Model, share: &SharePartition, 
     } else {
         return;
     };
-    share.violation(context, model, offset, (Check::WrongStartOffset, category), || {
+    share.violation(ctx, model, offset, (Check::WrongStartOffset, category), || {
         let state = leader.record(offset).state;
         format!("{name} moved the start offset from {from} to {to}, and offset {offset} is {state:?}")
     });
 }
 
-fn check_reset(context: &mut Context<'_>, model: &Model, share: &SharePartition, start: Offset) {
+fn check_reset(ctx: &mut Context<'_>, model: &Model, share: &SharePartition, start: Offset) {
     let log = share.log(model);
-    let settings = model.share_settings_since(&share.group, context.node, context.at.time);
-    let (Some(settings), Some(replica)) = (settings, log.replica_on(context.node)) else {
+    let settings = model.share_settings_since(&share.group, ctx.node, ctx.at.time);
+    let (Some(settings), Some(replica)) = (settings, log.replica_on(ctx.node)) else {
         return;
     };
     let expected = match settings.reset {
@@ -122,12 +122,12 @@ fn check_reset(context: &mut Context<'_>, model: &Model, share: &SharePartition,
         AutoOffsetReset::ByDuration(_) | AutoOffsetReset::None => Offset::ZERO..=replica.high_watermark,
     };
     if !expected.contains(&start) {
-        let name = context.name();
+        let name = ctx.name();
         let flaw = (
             Check::WrongStartOffset,
             "a share partition does not begin where share.auto.offset.reset says",
         );
-        share.violation(context, model, start, flaw, || {
+        share.violation(ctx, model, start, flaw, || {
             format!(
                 "{name} began at offset {start}, with log start offset {} and high watermark {}",
                 replica.replica_log.start, replica.high_watermark

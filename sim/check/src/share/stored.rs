@@ -26,22 +26,22 @@ impl Rule for StoredState {
 
     fn share_stored(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         share: &SharePartition,
         write: &ShareStateWritten,
     ) {
         let (log, offset) = write.at;
         let subject = || format!("the record at offset {offset} of {}", model.label(log));
-        report(context, model, share, flaw_of_record(model, share, write), subject);
+        report(ctx, model, share, flaw_of_record(model, share, write), subject);
         if let (ShareRecordKind::Update, Some(stored)) = (write.kind, &share.stored) {
             let limit = model.config.share_coordinator_snapshot_update_records_per_snapshot;
-            context.observe(settings::SHARE_UPDATES, stored.updates + 1, limit, subject);
+            ctx.observe(settings::SHARE_UPDATES, stored.updates + 1, limit, subject);
         }
     }
 
-    fn share_response_sent(&mut self, context: &mut Context<'_>, model: &Model, exchange: ShareExchange<'_>) {
-        let [client, server] = [exchange.link.client, exchange.link.server].map(|node| context.nodes.named(node));
+    fn share_response_sent(&mut self, ctx: &mut Context<'_>, model: &Model, exchange: ShareExchange<'_>) {
+        let [client, server] = [exchange.link.client, exchange.link.server].map(|node| ctx.nodes.named(node));
         let subject = || {
             format!(
                 "the response of {server} to a request of {client} from {}",
@@ -60,7 +60,7 @@ impl Rule for StoredState {
                 for ((partition, epoch), (_, result)) in request.partitions.iter().zip(&response.partitions) {
                     if let (Some(share), Ok(state)) = (current(&request.group, *partition), result) {
                         report(
-                            context,
+                            ctx,
                             model,
                             share,
                             flaw_of_read(share, exchange.sent, *epoch, state),
@@ -72,13 +72,7 @@ impl Rule for StoredState {
             (Request::WriteShareGroupState(request), Response::WriteShareGroupState(response)) => {
                 for ((partition, state), (_, error)) in request.partitions.iter().zip(&response.partitions) {
                     if let Some(share) = current(&request.group, *partition).filter(|_| error.is_ok()) {
-                        report(
-                            context,
-                            model,
-                            share,
-                            flaw_of_write(share, exchange.sent, state),
-                            subject,
-                        );
+                        report(ctx, model, share, flaw_of_write(share, exchange.sent, state), subject);
                     }
                 }
             }
@@ -86,14 +80,14 @@ impl Rule for StoredState {
         }
     }
 
-    fn share_response_received(&mut self, context: &mut Context<'_>, _: &Model, exchange: ShareExchange<'_>) {
+    fn share_response_received(&mut self, ctx: &mut Context<'_>, _: &Model, exchange: ShareExchange<'_>) {
         if let (Request::ReadShareGroupState(request), Response::ReadShareGroupState(response)) =
             (exchange.request, exchange.response)
         {
             for ((partition, epoch), (_, result)) in request.partitions.iter().zip(&response.partitions) {
                 let read = self
                     .read
-                    .entry((context.node, request.group.clone(), *partition))
+                    .entry((ctx.node, request.group.clone(), *partition))
                     .or_default();
                 read.extend(result.iter().map(|state| (*epoch, state.clone())));
             }
@@ -102,7 +96,7 @@ impl Rule for StoredState {
 
     fn share_changed(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         share: &SharePartition,
         change: &SharePartitionChange,
@@ -119,7 +113,7 @@ impl Rule for StoredState {
         };
         let read = self
             .read
-            .remove(&(context.node, share.group.clone(), share.id))
+            .remove(&(ctx.node, share.group.clone(), share.id))
             .unwrap_or_default();
         let is_as_read = read.iter().any(|(epoch, state)| {
             epoch == leader_epoch
@@ -127,9 +121,9 @@ impl Rule for StoredState {
                 && state.start_offset == (!was_reset).then_some(*start_offset)
                 && state.batches == *batches
         });
-        let name = context.name();
+        let name = ctx.name();
         let flaw = (!is_as_read).then_some((*start_offset, "a leader loaded another state than it had read"));
-        report(context, model, share, flaw, || format!("the state that {name} loaded"));
+        report(ctx, model, share, flaw, || format!("the state that {name} loaded"));
     }
 }
 
@@ -217,7 +211,7 @@ fn flaw_of_write(share: &SharePartition, sent: SimTime, written: &ShareState) ->
 }
 
 fn report(
-    context: &mut Context<'_>,
+    ctx: &mut Context<'_>,
     model: &Model,
     share: &SharePartition,
     flaw: Option<Flaw>,
@@ -230,7 +224,7 @@ fn report(
     if share.after_state_loss(model, snapshot) != Classification::Violation {
         return;
     }
-    share.violation(context, model, offset, (Check::WrongShareState, category), || {
+    share.violation(ctx, model, offset, (Check::WrongShareState, category), || {
         let stored = share.stored.as_ref().map_or("nothing".to_owned(), |stored| {
             let record = stored
                 .records

@@ -26,16 +26,15 @@ impl Rule for ThrottledClients {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, ctx: &mut Context<'_>, model: &Model, event: &Event) {
         let Event::ClientThrottled(payload) = event else { return };
-        let applied = model.limits.of(context, context.node);
+        let applied = model.limits.of(ctx, ctx.node);
         if applied
             .and_then(|applied| applied.quotas.of(&payload.identity, payload.kind))
             .is_none()
         {
-            let (client, ClientIdentity { user, client_id }) =
-                (context.nodes.named(payload.client), &*payload.identity);
-            violation!(context, context.name(), Check::UnjustifiedThrottle => "a client without a quota was throttled",
+            let (client, ClientIdentity { user, client_id }) = (ctx.nodes.named(payload.client), &*payload.identity);
+            violation!(ctx, ctx.name(), Check::UnjustifiedThrottle => "a client without a quota was throttled",
                 "throttled {client} for {}, although no {} applies to user {user} with client id {client_id}",
                 show_seconds(payload.delay), payload.kind.key());
         }
@@ -125,9 +124,9 @@ impl Rule for ThrottleTimes {
         self.largest_batch = self.largest_batch.max(append.batch.size());
     }
 
-    fn connecting(&mut self, context: &mut Context<'_>, model: &Model, _: &Connection) {
-        if let Some(client) = Client::of(model, context.node) {
-            self.clients.insert(context.node, client);
+    fn connecting(&mut self, ctx: &mut Context<'_>, model: &Model, _: &Connection) {
+        if let Some(client) = Client::of(model, ctx.node) {
+            self.clients.insert(ctx.node, client);
         }
     }
 
@@ -146,29 +145,29 @@ impl Rule for ThrottleTimes {
     }
 
     #[inline]
-    fn response_sent(&mut self, context: &mut Context<'_>, model: &Model, exchange: &Exchange, response: &Response) {
+    fn response_sent(&mut self, ctx: &mut Context<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         if model.limits.has_quotas {
-            self.count(context, model, exchange, response);
+            self.count(ctx, model, exchange, response);
         }
     }
 
-    fn fault_free_tick(&mut self, context: &mut Context<'_>, model: &Model, calm: Calm) {
+    fn fault_free_tick(&mut self, ctx: &mut Context<'_>, model: &Model, calm: Calm) {
         let windows = Windows::new(model.config.quota_window_num, model.config.quota_window_size_seconds);
-        self.count_abandoned(context, model, calm);
+        self.count_abandoned(ctx, model, calm);
         for (key, sample) in self
             .latest
             .iter()
             .filter(|(_, sample)| sample.counted.from >= calm.since)
         {
-            self.check(context, model, windows, key, sample);
+            self.check(ctx, model, windows, key, sample);
         }
     }
 
-    fn tick(&mut self, context: &mut Context<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
+    fn tick(&mut self, ctx: &mut Context<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
         let windows = Windows::new(model.config.quota_window_num, model.config.quota_window_size_seconds);
         self.latest.clear();
         for ((broker, ..), usage) in self.usage.iter_mut() {
-            usage.forget_old(context, *broker, windows);
+            usage.forget_old(ctx, *broker, windows);
         }
     }
 }
@@ -176,7 +175,7 @@ impl Rule for ThrottleTimes {
 impl ThrottleTimes {
     /// Collects the requests whose connection has closed. The broker counts such a request when it completes or times
     /// out, but no response shows when that was.
-    fn count_abandoned(&mut self, context: &Context<'_>, model: &Model, calm: Calm) {
+    fn count_abandoned(&mut self, ctx: &Context<'_>, model: &Model, calm: Calm) {
         let windows = Windows::new(model.config.quota_window_num, model.config.quota_window_size_seconds);
         self.abandoned.clear();
         self.serving.retain(|_, link| {
@@ -209,14 +208,14 @@ impl ThrottleTimes {
             let budget = windows
                 .longest()
                 .saturating_add(client.request_timeout + millis(verification));
-            context.nodes.started_at(link.server).time <= exchange.ready_at
-                && !calm.is_late(context, exchange.ready_at, budget.saturating_add(slack::PROGRESS))
+            ctx.nodes.started_at(link.server).time <= exchange.ready_at
+                && !calm.is_late(ctx, exchange.ready_at, budget.saturating_add(slack::PROGRESS))
         });
     }
 
     #[cold]
-    fn count(&mut self, context: &Context<'_>, model: &Model, exchange: &Exchange, response: &Response) {
-        let (link, now, delay) = (exchange.link, context.at.time, response.throttle_time());
+    fn count(&mut self, ctx: &Context<'_>, model: &Model, exchange: &Exchange, response: &Response) {
+        let (link, now, delay) = (exchange.link, ctx.at.time, response.throttle_time());
         let (kind, from, bytes) = match (&exchange.requested, response) {
             // Only the authorized batches count, and their size is unknown.
             (_, Response::Produce(body)) if body.partitions.iter().any(|result| result.error.is_denial()) => {
@@ -270,7 +269,7 @@ impl ThrottleTimes {
 
     fn check(
         &self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         windows: Windows,
         key: &(NodeId, QuotaKind, ClientIdentity),
@@ -279,7 +278,7 @@ impl ThrottleTimes {
         let (&(broker, kind, ref identity), &Sample { counted, delay, .. }) = (key, sample);
         let applied = model
             .limits
-            .of(context, broker)
+            .of(ctx, broker)
             .filter(|applied| applied.quotas_since < counted.from)?;
         let quota_of = |identity: &ClientIdentity| applied.quotas.of(identity, kind);
         let quota = quota_of(identity)?;
@@ -296,12 +295,12 @@ impl ThrottleTimes {
         let mut span = windows.shortest();
         for ((.., other), usage) in self.usage.iter().filter(|(of, _)| (of.0, of.1) == (broker, kind)) {
             if may_share(other) && quota_of(other).is_some_and(is_alike) {
-                let certain = usage.at_least(context, broker, windows, applied.quotas_since, counted);
+                let certain = usage.at_least(ctx, broker, windows, applied.quotas_since, counted);
                 min += certain.bytes;
                 span = span.max(certain.span);
             }
             if may_share(other) {
-                max += usage.at_most(context, broker, windows, counted.until);
+                max += usage.at_most(ctx, broker, windows, counted.until);
             }
         }
         let abandoned = self
@@ -319,17 +318,17 @@ impl ThrottleTimes {
         } else {
             max += abandoned.sum::<u64>();
         }
-        let (server, client) = (context.nodes.named(broker), context.nodes.named(sample.client));
+        let (server, client) = (ctx.nodes.named(broker), ctx.nodes.named(sample.client));
         let (setting, rate, time) = (kind.key(), quota.rate, counted.until);
         if time_for(min, rate) > windows.longest().saturating_add(delay) {
-            violation!(context, server, Check::RateAboveLimit => "a client exceeded its quota without being throttled enough",
+            violation!(ctx, server, Check::RateAboveLimit => "a client exceeded its quota without being throttled enough",
                 "throttled {client} for {} at {time}, although {min} bytes had counted against {setting}={rate} in {}",
                 show_seconds(delay), show_seconds(windows.remembered()));
         }
         let may_lack_bytes = kind == QuotaKind::Produce && self.has_unknown_usage.contains(&broker);
         let needed = time_for(max, rate).saturating_sub(span) + ROUNDING;
         if !may_lack_bytes && delay > needed {
-            violation!(context, server, Check::UnjustifiedThrottle => "a client was throttled for longer than its quota needs",
+            violation!(ctx, server, Check::UnjustifiedThrottle => "a client was throttled for longer than its quota needs",
                 "throttled {client} for {} at {time}, although at most {max} bytes can count against {setting}={rate}",
                 show_seconds(delay));
         }

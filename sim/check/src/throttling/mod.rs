@@ -73,13 +73,13 @@ impl Usage {
     /// The bytes and span that a measurement must have included, whenever during `decision` it was taken.
     fn at_least(
         &self,
-        context: &Context<'_>,
+        ctx: &Context<'_>,
         broker: NodeId,
         windows: Windows,
         since: SimTime,
         decision: Counted,
     ) -> Measured {
-        let elapsed = |from, until| context.nodes.clocks.elapsed(broker, from, until);
+        let elapsed = |from, until| ctx.nodes.clocks.elapsed(broker, from, until);
         let mut min = Measured::default();
         for counted in &self.0 {
             if counted.from > since
@@ -96,8 +96,8 @@ impl Usage {
     }
 
     /// The bytes that may have been part of a measurement at `time`.
-    fn at_most(&self, context: &Context<'_>, broker: NodeId, windows: Windows, time: SimTime) -> u64 {
-        let age = |counted: &Counted| context.nodes.clocks.elapsed(broker, counted.until.min(time), time);
+    fn at_most(&self, ctx: &Context<'_>, broker: NodeId, windows: Windows, time: SimTime) -> u64 {
+        let age = |counted: &Counted| ctx.nodes.clocks.elapsed(broker, counted.until.min(time), time);
         let recent = self
             .0
             .iter()
@@ -106,9 +106,9 @@ impl Usage {
     }
 
     /// Drops the entries that are too old for any measurement since the last tick.
-    fn forget_old(&mut self, context: &Context<'_>, broker: NodeId, windows: Windows) {
+    fn forget_old(&mut self, ctx: &Context<'_>, broker: NodeId, windows: Windows) {
         let kept = windows.longest().saturating_add(crate::deadline::slack::RECOVERY);
-        let is_old = |counted: &Counted| context.nodes.clocks.elapsed(broker, counted.until, context.at.time) > kept;
+        let is_old = |counted: &Counted| ctx.nodes.clocks.elapsed(broker, counted.until, ctx.at.time) > kept;
         while self.0.front().is_some_and(is_old) {
             self.0.pop_front();
         }

@@ -25,25 +25,19 @@ impl Rule for ReplicationThrottles {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, ctx: &mut Context<'_>, model: &Model, event: &Event) {
         if let Event::ReplicaThrottled(payload) = event {
-            self.held_back(context, model, payload);
+            self.held_back(ctx, model, payload);
         }
     }
 
-    fn role_changed(&mut self, context: &mut Context<'_>, replica: ReplicaRef<'_>, _: &RoleChange<'_>) {
-        self.caught_up.remove(&(context.node, replica.partition.id));
-        self.role_changed.insert(context.node, context.at.time);
+    fn role_changed(&mut self, ctx: &mut Context<'_>, replica: ReplicaRef<'_>, _: &RoleChange<'_>) {
+        self.caught_up.remove(&(ctx.node, replica.partition.id));
+        self.role_changed.insert(ctx.node, ctx.at.time);
     }
 
     #[inline]
-    fn response_received(
-        &mut self,
-        context: &mut Context<'_>,
-        model: &Model,
-        exchange: &Exchange,
-        response: &Response,
-    ) {
+    fn response_received(&mut self, ctx: &mut Context<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         let (RequestSummary::Fetch(fetch), Response::Fetch(body)) = (&exchange.requested, response) else {
             return;
         };
@@ -51,20 +45,20 @@ impl Rule for ReplicationThrottles {
             return;
         }
         // A follower discards the response to a fetch of an earlier leader epoch, however late it arrives.
-        let may_be_discarded = self.role_changed.get(&context.node) > Some(&exchange.sent);
+        let may_be_discarded = self.role_changed.get(&ctx.node) > Some(&exchange.sent);
         for data in &body.partitions {
             let Some(last) = data.records.last() else { continue };
             let is_intact = data
                 .records
                 .iter()
                 .all(|batch| batch.crc() == format::content_crc(batch.bytes()));
-            let replica = (context.node, data.partition);
+            let replica = (ctx.node, data.partition);
             // With stale leader epochs, the follower's log can end in the middle of one of the leader's batches, which
             // it then cannot append.
-            let stale = Harm::StaleEpochs.ongoing().node(context.node);
+            let stale = Harm::StaleEpochs.ongoing().node(ctx.node);
             let may_be_refused = model.find(data.partition).is_some_and(|log| log.is_damaged(stale));
             if !may_be_discarded && !may_be_refused && is_intact && last.next_offset() >= data.high_watermark {
-                self.caught_up.entry(replica).or_insert(context.at.time);
+                self.caught_up.entry(replica).or_insert(ctx.at.time);
             } else {
                 self.caught_up.remove(&replica);
             }
@@ -74,12 +68,12 @@ impl Rule for ReplicationThrottles {
 
 impl ReplicationThrottles {
     #[cold]
-    fn held_back(&mut self, context: &mut Context<'_>, model: &Model, event: &ReplicaThrottled) {
+    fn held_back(&mut self, ctx: &mut Context<'_>, model: &Model, event: &ReplicaThrottled) {
         let (partition, follower, side) = (event.partition, event.follower, event.side);
-        let broker = context.node;
-        let why_not = if !model.limits.is_throttled(context, broker, side, partition) {
+        let broker = ctx.node;
+        let why_not = if !model.limits.is_throttled(ctx, broker, side, partition) {
             format!("{} does not list its replica", side.replicas_key())
-        } else if model.limits.rate(context, broker, side).is_none() {
+        } else if model.limits.rate(ctx, broker, side).is_none() {
             format!("it has no {}", side.rate_key())
         } else if side == ThrottleSide::Leader && is_in_isr(model, partition, broker, follower) == Some(true) {
             "the follower is in the ISR".to_owned()
@@ -87,14 +81,14 @@ impl ReplicationThrottles {
             && self
                 .caught_up
                 .get(&(broker, partition))
-                .is_some_and(|since| *since < context.at.time)
+                .is_some_and(|since| *since < ctx.at.time)
         {
             "the follower has caught up".to_owned()
         } else {
             return;
         };
-        let (label, follower) = (model.label(partition), context.nodes.named(follower));
-        violation!(context, context.name(), Check::UnjustifiedThrottle => "a replica without a throttle was held back",
+        let (label, follower) = (model.label(partition), ctx.nodes.named(follower));
+        violation!(ctx, ctx.name(), Check::UnjustifiedThrottle => "a replica without a throttle was held back",
             "throttled the replication of {label} to {follower}, although {why_not}");
     }
 }

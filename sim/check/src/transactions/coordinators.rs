@@ -23,12 +23,12 @@ impl Rule for TransactionCoordinators {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, ctx: &mut Context<'_>, model: &Model, event: &Event) {
         let (name, epoch, (log, _)) = match event {
             Event::TransactionsLoaded(event) => {
-                let term = (event.coordinator_epoch, context.nodes.incarnation(context.node));
-                self.loaded.insert((context.node, event.partition), term);
-                return check_loaded(context, model, event);
+                let term = (event.coordinator_epoch, ctx.nodes.incarnation(ctx.node));
+                self.loaded.insert((ctx.node, event.partition), term);
+                return check_loaded(ctx, model, event);
             }
             Event::TransactionChanged(event) => (&event.entry.transactional_id, event.coordinator_epoch, event.at),
             Event::TransactionalIdExpired(event) => (&event.transactional_id, event.coordinator_epoch, event.at),
@@ -36,26 +36,26 @@ impl Rule for TransactionCoordinators {
         };
         let id = &model.transactions.ids[name];
         let partition = &model.partitions[id.log];
-        let replica = partition.replica_on(context.node);
+        let replica = partition.replica_on(ctx.node);
         let is_written = replica.zip(id.writes.last()).is_some_and(|(replica, write)| {
             // Several tombstones may be appended at once.
             let is_last = write.change.is_none() || write.offset.next() == replica.replica_log.end();
             replica.leading_in(epoch).is_some() && write.is_in(&replica.replica_log) && is_last
         });
-        let term = (epoch, context.nodes.incarnation(context.node));
-        if partition.id != log || !is_written || self.loaded.get(&(context.node, log)) != Some(&term) {
-            violation!(context, context.name(), Check::X2 => "a broker that is not the coordinator changed a transaction",
+        let term = (epoch, ctx.nodes.incarnation(ctx.node));
+        if partition.id != log || !is_written || self.loaded.get(&(ctx.node, log)) != Some(&term) {
+            violation!(ctx, ctx.name(), Check::X2 => "a broker that is not the coordinator changed a transaction",
                 "changed {} in epoch {epoch} of {}, which is not the log that it has loaded for it",
                 describe::transactional_id(name), model.label(log));
         }
     }
 }
 
-fn check_loaded(context: &mut Context<'_>, model: &Model, event: &TransactionsLoaded) {
+fn check_loaded(ctx: &mut Context<'_>, model: &Model, event: &TransactionsLoaded) {
     let category = "a transaction coordinator loaded a state that differs from its log";
     let log = model.find(event.partition);
-    let Some(replica) = log.and_then(|log| log.replica_on(context.node)) else {
-        return violation!(context, context.name(), Check::X2 => category,
+    let Some(replica) = log.and_then(|log| log.replica_on(ctx.node)) else {
+        return violation!(ctx, ctx.name(), Check::X2 => category,
             "loaded {}, of which it has no replica", model.label(event.partition));
     };
     // A broker applies a whole metadata batch before its coordinator learns of an election in that batch. The
@@ -66,13 +66,13 @@ fn check_loaded(context: &mut Context<'_>, model: &Model, event: &TransactionsLo
         return;
     }
     if replica.leading_in(event.coordinator_epoch).is_none() || event.end != replica.replica_log.end() {
-        return violation!(context, replica, Check::X2 => category,
+        return violation!(ctx, replica, Check::X2 => category,
             "loaded it up to offset {} in epoch {}, but it ends at {} in epoch {}",
             event.end, event.coordinator_epoch, replica.replica_log.end(), replica.epoch);
     }
     // Partitions are stored by name, and this node may not know a topic that is new or deleted. A name may
     // also resolve to a partition that the recreated topic lacks.
-    let has_all_topics = !model.wire.applied.is_behind(context, context.node);
+    let has_all_topics = !model.wire.applied.is_behind(ctx, ctx.node);
     let outline = |entry: &TransactionEntry, written| {
         let is_unambiguous = |id: &TopicPartition| {
             let known = model.find(*id).map_or(TopicPartition::new(id.topic, 0), |_| *id);
@@ -86,12 +86,12 @@ fn check_loaded(context: &mut Context<'_>, model: &Model, event: &TransactionsLo
     let ids = model.transactions.ids.values();
     for id in ids.filter(|id| id.log == replica.partition.index) {
         let stored = id.writes.iter().rfind(|write| write.is_in(&replica.replica_log));
-        let written = stored.map_or(context.at, |write| write.at).time;
+        let written = stored.map_or(ctx.at, |write| write.at).time;
         let outline = |entry| outline(entry, written);
         let stored = stored.and_then(Write::entry);
         let loaded = event.entries.iter().find(|entry| entry.transactional_id == id.name);
         if loaded.map(outline) != stored.map(outline) && !replica.may_have_compacted(None, written) {
-            violation!(context, replica, Check::X2 => category,
+            violation!(ctx, replica, Check::X2 => category,
                 "loaded {} for {}, but its log has {}", show(loaded), describe::transactional_id(&id.name), show(stored));
         }
     }
@@ -120,7 +120,7 @@ impl Rule for Initializations {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn entry(&mut self, context: &mut Context<'_>, model: &Model, entry: &Entry) {
+    fn entry(&mut self, ctx: &mut Context<'_>, model: &Model, entry: &Entry) {
         let What::Transaction(call) = &entry.what else { return };
         let TransactionStep::Initialized(producer, epoch) = call.step else {
             return;
@@ -133,10 +133,10 @@ impl Rule for Initializations {
             })
         });
         if !is_stored {
-            let node = context.name();
+            let node = ctx.name();
             let category = "a producer was initialised before its epoch was replicated";
             report_producer(
-                context,
+                ctx,
                 model,
                 producer,
                 (Check::X7, Classification::Violation, category),

@@ -29,7 +29,7 @@ struct Failure {
     node: NodeId,
     id: TransactionalId,
     error: ErrorCode,
-    classification: Classification,
+    class: Classification,
     /// The producer id and start time of the producer's last transaction.
     last: Option<(ProducerId, At)>,
 }
@@ -44,18 +44,18 @@ impl Rule for FatalErrors {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
     #[inline]
-    fn entry(&mut self, context: &mut Context<'_>, model: &Model, entry: &Entry) {
+    fn entry(&mut self, ctx: &mut Context<'_>, model: &Model, entry: &Entry) {
         match &entry.what {
             What::ProducerOpened(_) => {
-                let (opened, identity) = (context.at, None);
-                self.producers.insert(context.node, Producer { opened, identity });
+                let (opened, identity) = (ctx.at, None);
+                self.producers.insert(ctx.node, Producer { opened, identity });
             }
-            What::Transaction(call) => match (&call.step, self.producers.get_mut(&context.node)) {
+            What::Transaction(call) => match (&call.step, self.producers.get_mut(&ctx.node)) {
                 (&(TransactionStep::Initialized(id, epoch) | TransactionStep::Begun(_, id, epoch)), Some(producer)) => {
                     producer.identity = Some((id, epoch));
                 }
                 (TransactionStep::Failed(error), Some(producer)) => {
-                    let failure = producer.failed(context, model, (call, *error));
+                    let failure = producer.failed(ctx, model, (call, *error));
                     self.failures.extend(failure);
                 }
                 _ => {}
@@ -64,33 +64,28 @@ impl Rule for FatalErrors {
         }
     }
 
-    fn finish(&mut self, context: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
+    fn finish(&mut self, ctx: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
         for failure in self.failures.drain(..) {
-            failure.report(context, model);
+            failure.report(ctx, model);
         }
         for transaction in model.refused_transactions() {
             let category = "a transactional producer repeats a sequence number that its leader refuses";
             let error = error_text(ErrorCode::OutOfOrderSequenceNumber);
-            let text = format!("{} failed with {error}", transaction.name(context.nodes));
+            let text = format!("{} failed with {error}", transaction.name(ctx.nodes));
             let found = (Check::FailedSends, Clause::ReusedSequence.into(), category);
-            report_transaction(context, model, transaction, found, Evidence::from(text));
+            report_transaction(ctx, model, transaction, found, Evidence::from(text));
         }
     }
 }
 
 impl Producer {
-    fn failed(
-        &self,
-        context: &Context<'_>,
-        model: &Model,
-        (call, error): (&Transactional, ErrorCode),
-    ) -> Option<Failure> {
+    fn failed(&self, ctx: &Context<'_>, model: &Model, (call, error): (&Transactional, ErrorCode)) -> Option<Failure> {
         use ErrorCode as E;
-        let (id, at) = (model.transactions.ids.get(&call.transactional_id), context.at);
+        let (id, at) = (model.transactions.ids.get(&call.transactional_id), ctx.at);
         let is_fenced = |id| {
             let identity = self.identity;
             identity.is_none_or(|identity| model.may_be_fenced(id, identity, self.opened))
-                || model.may_have_failed_to_fence(context.nodes, id)
+                || model.may_have_failed_to_fence(ctx.nodes, id)
         };
         let begun_here = || {
             model
@@ -98,7 +93,7 @@ impl Producer {
                 .begun
                 .values()
                 .rev()
-                .filter(|transaction| transaction.node == context.node)
+                .filter(|transaction| transaction.node == ctx.node)
         };
         // The producer and its coordinator agreed on the state up to the last commit, so only later events matter.
         let committed = begun_here().find(|transaction| matches!(transaction.ended, Some((_, Decision::Commit))));
@@ -141,13 +136,13 @@ impl Producer {
             })
         };
         let last = begun_here().next();
-        let classification = match (last.and_then(|last| model.delayed_end(last)), self.identity) {
+        let class = match (last.and_then(|last| model.delayed_end(last)), self.identity) {
             (Some(_), _) => Clause::DelayedEndTxn.into(),
             _ if is_fencing(error) && id.is_some_and(has_dropped_state) => Clause::UnreplicatedState.into(),
             (None, Some((producer, _))) if is_fencing(error) => {
                 let logs = model.partitions.iter().filter(|_| error == E::InvalidTxnState);
                 model
-                    .excuse_at_coordinator(producer, Harm::StaleRefusal.since(context.ago(slack::RECOVERY)))
+                    .excuse_at_coordinator(producer, Harm::StaleRefusal.since(ctx.ago(slack::RECOVERY)))
                     .or_else(|| model.excuse_at_coordinator(producer, Harm::LostTransactionState.since(since.time)))
                     .or_else(|| Classification::any(logs.map(|log| left_open(log, producer))))
             }
@@ -155,35 +150,34 @@ impl Producer {
         };
         Some(Failure {
             at,
-            node: context.node,
+            node: ctx.node,
             id: call.transactional_id.clone(),
             error,
-            classification,
+            class,
             last: last.map(|last| (last.producer.0, last.begun)),
         })
     }
 }
 
 impl Failure {
-    fn report(self, context: &mut Context<'_>, model: &Model) {
+    fn report(self, ctx: &mut Context<'_>, model: &Model) {
         let Failure { at, error, .. } = self;
         let has_late_marker = |(producer, begun)| model.has_late_marker(producer, begun..=at);
-        let classification = match self.classification {
+        let class = match self.class {
             Classification::Violation
                 if error == ErrorCode::InvalidTxnState && self.last.is_some_and(has_late_marker) =>
             {
                 Clause::LateMarker.into()
             }
-            classification => classification,
+            class => class,
         };
         let category = format!(
             "a transactional producer failed without being fenced ({})",
             describe::error_name(error)
         );
-        let nodes = context.nodes;
-        context
-            .earlier(at)
-            .finding(Check::FailedSends, classification, &category, &Notes::default(), || {
+        let nodes = ctx.nodes;
+        ctx.earlier(at)
+            .finding(Check::FailedSends, class, &category, &Notes::default(), || {
                 let (node, name) = (nodes.named(self.node), describe::transactional_id(&self.id));
                 let text = format!("{node} can no longer use {name}: {}", error_text(error));
                 let id = model.transactions.ids.get(&self.id);

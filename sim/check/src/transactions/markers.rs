@@ -36,7 +36,7 @@ impl Rule for MarkerDecisions {
 
     fn marker_appended(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         leader: ReplicaRef<'_>,
         batch: &RecordBatch,
@@ -47,36 +47,30 @@ impl Rule for MarkerDecisions {
         let is_decided = model.transactions.owner(producer.0).is_some_and(|id| {
             let others = model.namesakes(partition.id).skip(1);
             let mut decisions = id
-                .decisions((producer, decision), partition.id, context.at)
+                .decisions((producer, decision), partition.id, ctx.at)
                 .chain(others.flat_map(|other| id.decisions_after_deletion((producer, decision), other)));
             decisions.any(|write| match write.coordinator_epoch == marker.coordinator_epoch {
                 true => write.was_committed(&model.partitions[id.log]),
                 false => write.coordinator_epoch < marker.coordinator_epoch && write.was_loaded,
             })
         });
-        if is_decided || self.forced.contains(&producer.0) || model.may_be_confused(partition.id, context.at.time) {
+        if is_decided || self.forced.contains(&producer.0) || model.may_be_confused(partition.id, ctx.at.time) {
             return;
         }
-        let (node, category) = (context.name(), "a marker was written without a replicated decision");
+        let (node, category) = (ctx.name(), "a marker was written without a replicated decision");
         // A decision does not count as committed if the next coordinator's log has diverged before it.
         let state_log = model.transactions.owner(producer.0).map(|id| &model.partitions[id.log]);
-        let classification = Classification::any(state_log.map(|log| log.excuse(Harm::StaleEpochs.ongoing())));
-        report_producer(
-            context,
-            model,
-            producer.0,
-            (Check::X3, classification, category),
-            || {
-                format!(
-                    "{node} appended {} marker ({}) at offset {} of {}, which coordinator epoch {} had not decided",
-                    describe::marker(decision),
-                    describe::producer(producer.0, producer.1),
-                    batch.base_offset(),
-                    partition.label,
-                    marker.coordinator_epoch
-                )
-            },
-        );
+        let class = Classification::any(state_log.map(|log| log.excuse(Harm::StaleEpochs.ongoing())));
+        report_producer(ctx, model, producer.0, (Check::X3, class, category), || {
+            format!(
+                "{node} appended {} marker ({}) at offset {} of {}, which coordinator epoch {} had not decided",
+                describe::marker(decision),
+                describe::producer(producer.0, producer.1),
+                batch.base_offset(),
+                partition.label,
+                marker.coordinator_epoch
+            )
+        });
     }
 }
 
@@ -99,7 +93,7 @@ impl Rule for CoordinatorFencing {
 
     fn marker_appended(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         leader: ReplicaRef<'_>,
         batch: &RecordBatch,
@@ -112,16 +106,13 @@ impl Rule for CoordinatorFencing {
             let stored = log.get(count_below(log, previous.offset));
             stored.is_some_and(|stored| (stored.base, stored.epoch) == (previous.offset, previous.leader_epoch))
         });
-        if let Some(previous) = previous
-            .filter(|previous| previous.coordinator_epoch > epoch && !previous.may_be_forgotten(context, partition))
+        if let Some(previous) =
+            previous.filter(|previous| previous.coordinator_epoch > epoch && !previous.may_be_forgotten(ctx, partition))
         {
-            let (node, category) = (
-                context.name(),
-                "a partition accepted the marker of a deposed coordinator",
-            );
+            let (node, category) = (ctx.name(), "a partition accepted the marker of a deposed coordinator");
             let (label, newer) = (&partition.label, previous.coordinator_epoch);
             report_producer(
-                context,
+                ctx,
                 model,
                 producer,
                 (Check::X7, Classification::Violation, category),
@@ -136,7 +127,7 @@ impl Rule for CoordinatorFencing {
             );
         }
         markers.push(AppendedMarker {
-            at: context.at,
+            at: ctx.at,
             offset,
             leader_epoch: batch.leader_epoch(),
             coordinator_epoch: epoch,
@@ -147,9 +138,9 @@ impl Rule for CoordinatorFencing {
 impl AppendedMarker {
     /// Whether the leader may have forgotten this marker, because the producer's state expired or compaction removed
     /// the marker.
-    fn may_be_forgotten(&self, context: &Context<'_>, partition: &Partition) -> bool {
-        let (now, replicas) = (context.at.time, partition.replicas.iter().map(|replica| replica.node));
-        let error = context.nodes.clocks.error(replicas, self.at.time, now).spread() + CLOCK_SKEW_MS;
+    fn may_be_forgotten(&self, ctx: &Context<'_>, partition: &Partition) -> bool {
+        let (now, replicas) = (ctx.at.time, partition.replicas.iter().map(|replica| replica.node));
+        let error = ctx.nodes.clocks.error(replicas, self.at.time, now).spread() + CLOCK_SKEW_MS;
         let age = now.since(self.at.time).as_millis() as u64 + error.unsigned_abs();
         age >= partition.producers_expire_ms
             || self.offset < partition.cleaned_by && age >= partition.guarantee.delete_retention_ms
@@ -164,40 +155,32 @@ impl Rule for MarkerEffects {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, ctx: &mut Context<'_>, model: &Model, event: &Event) {
         if let Event::TransactionChanged(payload) = event
             && payload.cause == TransactionCause::MarkersWritten
         {
-            check_complete(context, model, &model.transactions.ids[&payload.entry.transactional_id]);
+            check_complete(ctx, model, &model.transactions.ids[&payload.entry.transactional_id]);
         }
     }
 
-    fn transaction_batch(&mut self, context: &mut Context<'_>, model: &Model, partition: &Partition, batch: &Batch) {
+    fn transaction_batch(&mut self, ctx: &mut Context<'_>, model: &Model, partition: &Partition, batch: &Batch) {
         let Some(span) = span_of(partition, batch, |kind| matches!(kind, Kind::Marker(_))) else {
             return;
         };
         let Some(stray) = model.stray_decision(partition, span) else {
             return;
         };
-        let classification = match model.is_ended_by_late_marker(partition, span) {
+        let class = match model.is_ended_by_late_marker(partition, span) {
             true => Clause::LateMarker.into(),
             false => model.after_producer_loss(span.producer, partition, stray.at),
         };
         let category = "the marker of an earlier transaction ended a later one";
-        report_producer(
-            context,
-            model,
-            span.producer,
-            (Check::X4, classification, category),
-            || {
-                let (label, marker, first) = (&partition.label, batch.base, span.first);
-                let text = format!(
-                    "the marker at offset {marker} of {label} ends the transaction that began at offset {first}"
-                );
-                Evidence::from(format!("{text}, but was decided before that"))
-                    .because(stray.at, "the marker was decided")
-            },
-        );
+        report_producer(ctx, model, span.producer, (Check::X4, class, category), || {
+            let (label, marker, first) = (&partition.label, batch.base, span.first);
+            let text =
+                format!("the marker at offset {marker} of {label} ends the transaction that began at offset {first}");
+            Evidence::from(format!("{text}, but was decided before that")).because(stray.at, "the marker was decided")
+        });
     }
 }
 
@@ -207,9 +190,9 @@ fn span_of<'a>(partition: &'a Partition, batch: &Batch, accepts: impl Fn(Kind) -
     partition.committed_log.transactions.span_at(producer, batch.base)
 }
 
-fn check_complete(context: &mut Context<'_>, model: &Model, id: &Id) -> Option<()> {
+fn check_complete(ctx: &mut Context<'_>, model: &Model, id: &Id) -> Option<()> {
     let log = &model.partitions[id.log];
-    let replica_log = &log.replicas[log.slot_of(context.node)?].replica_log;
+    let replica_log = &log.replicas[log.slot_of(ctx.node)?].replica_log;
     let is_decision = |write: &&Write| write.decision().is_some() && write.is_in(replica_log);
     let prepare = id.writes.iter().rfind(is_decision)?;
     let (entry, decision) = (prepare.entry()?, prepare.decision()?);
@@ -220,9 +203,9 @@ fn check_complete(context: &mut Context<'_>, model: &Model, id: &Id) -> Option<(
             && !partition.is_damaged(Harm::LostBatches.since(prepare.at.time).producer(entry.producer_id))
             && !model.may_be_confused(partition.id, prepare.at.time)
         {
-            let (node, category) = (context.name(), "a transaction was completed without one of its markers");
+            let (node, category) = (ctx.name(), "a transaction was completed without one of its markers");
             report_producer(
-                context,
+                ctx,
                 model,
                 entry.producer_id,
                 (Check::X4, Classification::Violation, category),
@@ -244,7 +227,7 @@ pub(crate) struct HangingTransactions;
 impl Rule for HangingTransactions {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn transaction_batch(&mut self, context: &mut Context<'_>, model: &Model, partition: &Partition, batch: &Batch) {
+    fn transaction_batch(&mut self, ctx: &mut Context<'_>, model: &Model, partition: &Partition, batch: &Batch) {
         let span = span_of(partition, batch, |kind| kind == Kind::Transactional);
         let Some(span) = span.filter(|span| span.first == batch.base) else {
             return;
@@ -260,26 +243,20 @@ impl Rule for HangingTransactions {
             ),
             _ => return,
         };
-        let classification = model.classify_hanging(partition, span);
-        report_producer(
-            context,
-            model,
-            span.producer,
-            (Check::X5, classification, category),
-            || {
-                let (producer, first, label) = (
-                    describe::producer(span.producer, span.epoch),
-                    span.first,
-                    &partition.label,
-                );
-                Evidence::from(format!(
-                    "a batch of {producer} opened a transaction at offset {first} of {label}, but {why}"
-                ))
-                .because(
-                    partition.appended_at(first),
-                    format!("offset {first} was appended to {label}"),
-                )
-            },
-        );
+        let class = model.classify_hanging(partition, span);
+        report_producer(ctx, model, span.producer, (Check::X5, class, category), || {
+            let (producer, first, label) = (
+                describe::producer(span.producer, span.epoch),
+                span.first,
+                &partition.label,
+            );
+            Evidence::from(format!(
+                "a batch of {producer} opened a transaction at offset {first} of {label}, but {why}"
+            ))
+            .because(
+                partition.appended_at(first),
+                format!("offset {first} was appended to {label}"),
+            )
+        });
     }
 }

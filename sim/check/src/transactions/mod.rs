@@ -40,14 +40,14 @@ use crate::verdict::{Check, Classification, Count};
 /// Reports a finding whose witness is the coordinator's latest writes for this producer id.
 #[cold]
 fn report_producer<E: Into<Evidence>>(
-    context: &mut Context<'_>,
+    ctx: &mut Context<'_>,
     model: &Model,
     producer: ProducerId,
-    (check, classification, category): (Check, Classification, &str),
+    (check, class, category): (Check, Classification, &str),
     evidence: impl FnOnce() -> E,
 ) {
-    let (nodes, at, id) = (context.nodes, context.at, model.transactions.owner(producer));
-    context.finding(check, classification, category, &Notes::default(), || {
+    let (nodes, at, id) = (ctx.nodes, ctx.at, model.transactions.owner(producer));
+    ctx.finding(check, class, category, &Notes::default(), || {
         let lines = id.into_iter().flat_map(|id| id.lines(nodes, at));
         evidence().into().and(lines)
     });
@@ -56,22 +56,21 @@ fn report_producer<E: Into<Evidence>>(
 /// Reports a finding about an application's transaction. The finding's time is that of the last event in its witness.
 #[cold]
 fn report_transaction(
-    context: &mut Context<'_>,
+    ctx: &mut Context<'_>,
     model: &Model,
     transaction: &Transaction,
-    (check, classification, category): (Check, Classification, &str),
+    (check, class, category): (Check, Classification, &str),
     evidence: Evidence,
 ) {
-    let nodes = context.nodes;
+    let nodes = ctx.nodes;
     let evidence = evidence.and(transaction.lines(nodes));
-    let at = evidence.latest().unwrap_or(context.at);
+    let at = evidence.latest().unwrap_or(ctx.at);
     let writes = model.transactions.ids.get(&transaction.id).into_iter().flat_map(|id| {
         let writes = id.since(transaction.begun).iter().take_while(|write| write.at <= at);
         let decisions = writes.filter(|write| write.decision().is_some());
         decisions.map(|write| write.line(nodes, &id.name))
     });
     let (evidence, count) = (evidence.and(writes), Count::id(transaction.number.0.get().into()));
-    context
-        .earlier(at)
-        .counted_finding(check, classification, category, &Notes::default(), count, || evidence);
+    ctx.earlier(at)
+        .counted_finding(check, class, category, &Notes::default(), count, || evidence);
 }

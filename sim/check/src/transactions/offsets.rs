@@ -25,13 +25,13 @@ impl Rule for StableOffsets {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, ctx: &mut Context<'_>, model: &Model, event: &Event) {
         let Event::OffsetsFetched(payload) = event else { return };
         let Some(group) = model.groups.named(&payload.group.0) else {
             return;
         };
         let is_current = |log: &&Partition| {
-            log.slot_of(context.node)
+            log.slot_of(ctx.node)
                 .is_some_and(|slot| log.replicas[slot].epoch >= log.committed_log.floor)
         };
         let Some(log) = group.log(model).filter(is_current) else {
@@ -49,7 +49,7 @@ impl Rule for StableOffsets {
         }) else {
             return;
         };
-        let (node, client) = (context.name(), context.nodes.named(payload.client));
+        let (node, client) = (ctx.name(), ctx.nodes.named(payload.client));
         // Compaction may have removed the offset because of a marker that was later lost.
         let is_removed = log
             .committed_log
@@ -61,7 +61,7 @@ impl Rule for StableOffsets {
             Classification::any(is_removed.then(|| log.excuse(reopened))),
             "a coordinator returned an offset while another was pending",
         );
-        report_producer(context, model, write.producer.0, kind, || {
+        report_producer(ctx, model, write.producer.0, kind, || {
             let (id, offset, label) = (&group.id, write.offset, model.label(write.partition));
             let producer = describe::producer(write.producer.0, write.producer.1);
             Evidence::from(format!(
@@ -100,14 +100,11 @@ type Applied = (usize, TopicPartition, Offset);
 
 impl AtomicOffsets {
     #[inline]
-    fn note_commit(&mut self, context: &Context<'_>, model: &Model, group: &GroupId, partition: TopicPartition) {
+    fn note_commit(&mut self, ctx: &Context<'_>, model: &Model, group: &GroupId, partition: TopicPartition) {
         if !model.transactions.ids.is_empty()
             && let Some(group) = model.groups.find(group)
         {
-            self.commits
-                .entry((group.index, partition))
-                .or_default()
-                .push(context.at);
+            self.commits.entry((group.index, partition)).or_default().push(ctx.at);
         }
     }
 }
@@ -118,29 +115,29 @@ impl Rule for AtomicOffsets {
     #[inline]
     fn offset_committed(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         _: &Group,
         _: &Commit,
         event: &OffsetCommitted,
     ) {
-        self.note_commit(context, model, &event.group, event.partition);
+        self.note_commit(ctx, model, &event.group, event.partition);
     }
 
     #[inline]
-    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, ctx: &mut Context<'_>, model: &Model, event: &Event) {
         // This event only arrives here in a trial that is judged from the wire.
         if let Event::OffsetCommitted(payload) = event {
-            self.note_commit(context, model, &payload.group, payload.partition);
+            self.note_commit(ctx, model, &payload.group, payload.partition);
         }
         let Event::TxnOffsetApplied(payload) = event else {
             return;
         };
-        self.note_commit(context, model, &payload.group, payload.partition);
+        self.note_commit(ctx, model, &payload.group, payload.partition);
         let group = model.groups.named(&payload.group.0);
         let (log, offset) = payload.at;
         let batch = model.find(log).and_then(|log| {
-            let batches = log.replicas[log.slot_of(context.node)?].replica_log.batches();
+            let batches = log.replicas[log.slot_of(ctx.node)?].replica_log.batches();
             batches.get(count_below(batches, offset))
         });
         let marker = (payload.producer_id, Kind::Marker(Decision::Commit));
@@ -151,9 +148,9 @@ impl Rule for AtomicOffsets {
             let applied = self.applied.entry((log, offset, batch.epoch)).or_default();
             return applied.push((group.index, payload.partition, payload.offset));
         }
-        let (node, category) = (context.name(), "a pending offset took effect without a COMMIT marker");
+        let (node, category) = (ctx.name(), "a pending offset took effect without a COMMIT marker");
         report_producer(
-            context,
+            ctx,
             model,
             payload.producer_id,
             (Check::X8, Classification::Violation, category),
@@ -167,17 +164,17 @@ impl Rule for AtomicOffsets {
         );
     }
 
-    fn transaction_batch(&mut self, context: &mut Context<'_>, _: &Model, partition: &Partition, batch: &Batch) {
+    fn transaction_batch(&mut self, ctx: &mut Context<'_>, _: &Model, partition: &Partition, batch: &Batch) {
         if partition.is_offsets_log()
             && batch
                 .producer_info
                 .is_some_and(|of| of.kind == Kind::Marker(Decision::Commit))
         {
-            self.markers.push((context.at, partition.index, batch.clone()));
+            self.markers.push((ctx.at, partition.index, batch.clone()));
         }
     }
 
-    fn tick(&mut self, context: &mut Context<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
+    fn tick(&mut self, ctx: &mut Context<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
         for (at, log, marker) in self.markers.drain(..) {
             let log = &model.partitions[log];
             let applied = self.applied.remove(&(log.id, marker.base, marker.epoch));
@@ -186,7 +183,7 @@ impl Rule for AtomicOffsets {
             if log.committed_log.batches.get(index) == Some(&marker) && !log.committed_log.was_committed(index, &marker)
             {
                 check_marker(
-                    &mut context.earlier(at),
+                    &mut ctx.earlier(at),
                     model,
                     log,
                     &marker,
@@ -196,13 +193,13 @@ impl Rule for AtomicOffsets {
         }
     }
 
-    fn finish(&mut self, context: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
-        self.tick(context, model, &[], &[]);
+    fn finish(&mut self, ctx: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
+        self.tick(ctx, model, &[], &[]);
     }
 }
 
 fn check_marker(
-    context: &mut Context<'_>,
+    ctx: &mut Context<'_>,
     model: &Model,
     log: &Partition,
     marker: &Batch,
@@ -244,10 +241,10 @@ fn check_marker(
         )
     });
     for ((group, partition, offset), category, did) in missing.chain(extra) {
-        let classification = log
+        let class = log
             .classify_disagreement(marker.base, None)
             .or_else(|| log.excuse_mixed_log(marker.base));
-        report_producer(context, model, producer, (Check::X8, classification, category), || {
+        report_producer(ctx, model, producer, (Check::X8, class, category), || {
             let (id, label) = (&model.groups.list()[group].id, model.label(partition));
             format!(
                 "the marker at offset {} of {} {did} offset {offset} of {label} for group {id}",

@@ -50,10 +50,10 @@ impl Rule for TransactionOrder {
         }
     }
 
-    fn sends_located(&mut self, context: &mut Context<'_>, model: &Model, _: bool) {
+    fn sends_located(&mut self, ctx: &mut Context<'_>, model: &Model, _: bool) {
         for &(number, partition, offset, later) in &self.overtaken {
             let (transaction, partition) = (&model.transactions.begun[&number], &model.partitions[partition]);
-            let (name, label) = (transaction.name(context.nodes), &partition.label);
+            let (name, label) = (transaction.name(ctx.nodes), &partition.label);
             let text =
                 format!("{name} is committed at offset {offset} of {label}, after a later one at offset {later}");
             let evidence =
@@ -64,7 +64,7 @@ impl Rule for TransactionOrder {
                 model.classify_transaction(transaction),
                 category,
             );
-            report_transaction(context, model, transaction, kind, evidence);
+            report_transaction(ctx, model, transaction, kind, evidence);
         }
     }
 }
@@ -83,13 +83,13 @@ type Readers = BTreeMap<TransactionNumber, BTreeSet<TransactionNumber>>;
 impl Rule for DependencyCycles {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn client_requested(&mut self, context: &mut Context<'_>, _: &Model, request: &Request) {
+    fn client_requested(&mut self, ctx: &mut Context<'_>, _: &Model, request: &Request) {
         if matches!(request, Request::Fetch(fetch) if fetch.isolation == IsolationLevel::ReadUncommitted) {
-            self.uncommitted_readers.insert(context.node);
+            self.uncommitted_readers.insert(ctx.node);
         }
     }
 
-    fn sends_located(&mut self, context: &mut Context<'_>, model: &Model, _: bool) {
+    fn sends_located(&mut self, ctx: &mut Context<'_>, model: &Model, _: bool) {
         let (readers, all) = (self.readers(model), &model.transactions.begun);
         // Every cycle contains an edge whose reader did not request its commit after the writer did, so search only
         // from those edges.
@@ -108,10 +108,10 @@ impl Rule for DependencyCycles {
                 "each of transactions {} read a record of the one before it",
                 names.join(" → ")
             );
-            let evidence = Evidence::from(text).and(reader.lines(context.nodes));
+            let evidence = Evidence::from(text).and(reader.lines(ctx.nodes));
             let category = "committed transactions depend on each other";
             let kind = (Check::WriteReadCycle, model.classify_transaction(writer), category);
-            report_transaction(context, model, writer, kind, evidence);
+            report_transaction(ctx, model, writer, kind, evidence);
         }
     }
 }

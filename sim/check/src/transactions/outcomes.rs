@@ -19,21 +19,21 @@ pub(crate) struct TransactionOutcomes;
 impl Rule for TransactionOutcomes {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn sends_located(&mut self, context: &mut Context<'_>, model: &Model, _: bool) {
+    fn sends_located(&mut self, ctx: &mut Context<'_>, model: &Model, _: bool) {
         for transaction in model.transactions.begun.values() {
-            check(context, model, transaction);
+            check(ctx, model, transaction);
         }
     }
 }
 
-fn check(context: &mut Context<'_>, model: &Model, transaction: &Transaction) {
+fn check(ctx: &mut Context<'_>, model: &Model, transaction: &Transaction) {
     let parts: Vec<Part<'_>> = transaction.parts(model).collect();
     let with = |status| parts.iter().find(|part| part.status() == Some(status));
     let (committed, aborted) = (with(Status::COMMITTED), with(Status::ABORTED));
     let left_out = aborted.or_else(|| parts.iter().find(|part| is_missing(model, part)));
     let successor = model.transactions.successor(transaction.producer);
     let reported = transaction.ended.map(|(_, decision)| decision);
-    let (name, nodes) = (|| transaction.name(context.nodes), context.nodes);
+    let (name, nodes) = (|| transaction.name(ctx.nodes), ctx.nodes);
     let outcome = |part: &Part<'_>| {
         let outcome = match part.status() {
             Some(Status::COMMITTED) => "committed",
@@ -79,7 +79,7 @@ fn check(context: &mut Context<'_>, model: &Model, transaction: &Transaction) {
     let markers = [committed, aborted].into_iter().flatten();
     let evidence = evidence.and(markers.filter_map(|part| marker_line(model, transaction, part)));
     report_transaction(
-        context,
+        ctx,
         model,
         transaction,
         (check, model.classify_transaction(transaction), category),

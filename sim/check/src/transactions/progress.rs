@@ -22,11 +22,10 @@ pub(crate) struct OpenTransactions(Obligations<(TransactionalId, At)>);
 impl Rule for OpenTransactions {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn tick(&mut self, context: &mut Context<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
+    fn tick(&mut self, ctx: &mut Context<'_>, model: &Model, _: &[NodeId], _: &[NodeId]) {
         let ids = model.transactions.ids.values();
-        self.0
-            .renew(ids.filter_map(|id| obligation(context, model, id)).collect());
-        for ((name, since), _) in self.0.overdue(context) {
+        self.0.renew(ids.filter_map(|id| obligation(ctx, model, id)).collect());
+        for ((name, since), _) in self.0.overdue(ctx) {
             let id = &model.transactions.ids[&name];
             let Some(entry) = id.until(since).last().and_then(|write| write.entry()) else {
                 continue;
@@ -36,31 +35,25 @@ impl Rule for OpenTransactions {
                 _ => "a decided transaction is not completed",
             };
             // A partition refuses the markers of a coordinator that has lost its newest epochs.
-            let classification = model.excuse_at_coordinator(entry.producer_id, Harm::LostTransactionState.ongoing());
-            let waited = show_seconds(context.at.time.since(since.time));
-            report_producer(
-                context,
-                model,
-                entry.producer_id,
-                (Check::L6, classification, category),
-                || {
-                    let (id, phase) = (
-                        describe::transactional_id(&name),
-                        describe::transaction_phase(entry.phase),
-                    );
-                    format!("{id} has been in state {phase} for {waited}, and no fault or timer explains it")
-                },
-            );
+            let class = model.excuse_at_coordinator(entry.producer_id, Harm::LostTransactionState.ongoing());
+            let waited = show_seconds(ctx.at.time.since(since.time));
+            report_producer(ctx, model, entry.producer_id, (Check::L6, class, category), || {
+                let (id, phase) = (
+                    describe::transactional_id(&name),
+                    describe::transaction_phase(entry.phase),
+                );
+                format!("{id} has been in state {phase} for {waited}, and no fault or timer explains it")
+            });
         }
     }
 
-    fn finish(&mut self, context: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
+    fn finish(&mut self, ctx: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
         for partition in model.partitions.iter().filter(|partition| partition.deleted.is_none()) {
             for span in partition.committed_log.transactions.open() {
                 let id = model.transactions.owner(span.producer);
-                let classification = if id.is_some_and(|id| model.is_exhausted(context.nodes, id)) {
+                let class = if id.is_some_and(|id| model.is_exhausted(ctx.nodes, id)) {
                     Clause::LastEpoch.into()
-                } else if model.is_hanging(context.nodes, partition, span)
+                } else if model.is_hanging(ctx.nodes, partition, span)
                     && !model.may_be_confused(partition.id, partition.appended_at(span.first).time)
                 {
                     model.classify_hanging(partition, span)
@@ -68,31 +61,25 @@ impl Rule for OpenTransactions {
                     continue;
                 };
                 let category = "a transaction that nothing will end holds back the last stable offset";
-                report_producer(
-                    context,
-                    model,
-                    span.producer,
-                    (Check::L6, classification, category),
-                    || {
-                        let (producer, label) = (describe::producer(span.producer, span.epoch), &partition.label);
-                        let (first, end) = (span.first, partition.committed_log.end());
-                        Evidence::from(format!(
+                report_producer(ctx, model, span.producer, (Check::L6, class, category), || {
+                    let (producer, label) = (describe::producer(span.producer, span.epoch), &partition.label);
+                    let (first, end) = (span.first, partition.committed_log.end());
+                    Evidence::from(format!(
                         "read_committed consumers of {label} cannot get past offset {first} of {end}, where {producer} has an open transaction"
                     ))
                     .because(partition.appended_at(first), format!("offset {first} was appended to {label}"))
-                    },
-                );
+                });
             }
         }
         for id in model.transactions.ids.values() {
             let entry = id.current(&model.partitions[id.log]).and_then(|write| write.entry());
-            if let Some(entry) = entry.filter(|_| model.is_exhausted(context.nodes, id)) {
+            if let Some(entry) = entry.filter(|_| model.is_exhausted(ctx.nodes, id)) {
                 let found = (
                     Check::L6,
                     Clause::LastEpoch.into(),
                     "a transactional id has run out of epochs",
                 );
-                report_producer(context, model, entry.producer_id, found, || {
+                report_producer(ctx, model, entry.producer_id, found, || {
                     format!("no producer can use {} any more", describe::transactional_id(&id.name))
                 });
             }
@@ -102,12 +89,12 @@ impl Rule for OpenTransactions {
 
 /// The deadline by which the coordinator must move a transactional id out of its current state, provided that all of
 /// its partitions are available.
-fn obligation(context: &Context<'_>, model: &Model, id: &Id) -> Option<((TransactionalId, At), Deadline)> {
-    let (log, config, now) = (&model.partitions[id.log], &model.config, context.at.time);
+fn obligation(ctx: &Context<'_>, model: &Model, id: &Id) -> Option<((TransactionalId, At), Deadline)> {
+    let (log, config, now) = (&model.partitions[id.log], &model.config, ctx.at.time);
     let write = id.current(log)?;
     let entry = write.entry().filter(|entry| is_unfinished(entry.phase))?;
-    if model.is_exhausted(context.nodes, id)
-        || write.coordinator_epoch == log.newest_epoch() && write.may_have_failed(log, context.nodes)
+    if model.is_exhausted(ctx.nodes, id)
+        || write.coordinator_epoch == log.newest_epoch() && write.may_have_failed(log, ctx.nodes)
     {
         return None;
     }
@@ -121,11 +108,11 @@ fn obligation(context: &Context<'_>, model: &Model, id: &Id) -> Option<((Transac
     }
     let partitions = entry.partitions.iter().filter_map(|id| model.find(*id));
     let needed = partitions.filter(|partition| partition.deleted.is_none()).chain([log]);
-    let works_for = needed.map(|partition| partition.led_for(context)).min()??;
+    let works_for = needed.map(|partition| partition.led_for(ctx)).min()??;
     let budget = match entry.phase {
         TransactionPhase::Ongoing => {
             let coordinators = log.replicas.iter().map(|replica| replica.node);
-            let error = context.nodes.clocks.error(coordinators, SimTime(0), now).spread();
+            let error = ctx.nodes.clocks.error(coordinators, SimTime(0), now).spread();
             let interval = config.transaction_abort_timed_out_transaction_cleanup_interval_ms;
             let budget = millis(entry.timeout_ms) + millis(interval) + millis(error.unsigned_abs());
             if kafka::abort_may_need_producer_id(entry.producer_epoch, config) {
@@ -139,7 +126,7 @@ fn obligation(context: &Context<'_>, model: &Model, id: &Id) -> Option<((Transac
         // A request with earlier markers may have to time out first.
         _ => millis(config.request_timeout_ms) + slack::RECOVERY,
     };
-    let since = write.at.time.max(context.ago(works_for));
+    let since = write.at.time.max(ctx.ago(works_for));
     let deadline = Deadline::new(Scope::Servers, Excuses::AnyFault, since, budget);
     Some(((id.name.clone(), write.at), deadline))
 }

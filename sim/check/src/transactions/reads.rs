@@ -36,7 +36,7 @@ impl Rule for CommittedReads {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
     #[inline]
-    fn polled(&mut self, context: &mut Context<'_>, model: &Model, records: &[PolledRecord], poll: &Poll) {
+    fn polled(&mut self, ctx: &mut Context<'_>, model: &Model, records: &[PolledRecord], poll: &Poll) {
         let partition = &model.partitions[poll.partition];
         if poll.isolation == IsolationLevel::ReadUncommitted || partition.committed_log.transactions.is_empty() {
             return;
@@ -57,13 +57,13 @@ impl Rule for CommittedReads {
                     })
             };
             let keeps_aborted = || {
-                let consumer = model.wire.clients.consumer(context.node);
+                let consumer = model.wire.clients.consumer(ctx.node);
                 consumer.is_some_and(|consumer| Behaviour::KeepsAbortedRecords.applies_to(consumer.config.trial_client))
             };
             if !was_stable || stored.status != Status::Plain && is_unwanted() {
                 self.0.push(Read {
-                    at: context.at,
-                    node: context.node,
+                    at: ctx.at,
+                    node: ctx.node,
                     partition: poll.partition,
                     record: *record,
                     was_stable,
@@ -82,15 +82,15 @@ impl Rule for CommittedReads {
         }
     }
 
-    fn sends_located(&mut self, context: &mut Context<'_>, model: &Model, _: bool) {
+    fn sends_located(&mut self, ctx: &mut Context<'_>, model: &Model, _: bool) {
         for read in &self.0 {
-            read.report(&mut context.earlier(read.at), model);
+            read.report(&mut ctx.earlier(read.at), model);
         }
     }
 }
 
 impl Read {
-    fn report(&self, context: &mut Context<'_>, model: &Model) {
+    fn report(&self, ctx: &mut Context<'_>, model: &Model) {
         let (partition, PolledRecord { offset, uid, .. }) = (&model.partitions[self.partition], self.record);
         let transaction = uid.and_then(|uid| model.transaction_of(uid));
         let is_aborted = partition
@@ -125,26 +125,19 @@ impl Read {
                 "a transaction at or below that offset had no replicated marker",
             )
         };
-        let classification = match transaction.filter(|_| self.was_stable) {
+        let class = match transaction.filter(|_| self.was_stable) {
             _ if self.is_kept => Clause::AbortedRecordsKept.into(),
             Some(transaction) => model.classify_transaction(transaction),
             None => self.excuse.clone(),
         };
-        let nodes = context.nodes;
-        context.counted_finding(
-            check,
-            classification,
-            category,
-            &partition.notes,
-            Count::record(uid),
-            || {
-                let (node, name, label) = (nodes.named(self.node), record_name(uid), &partition.label);
-                let received = format!("{node} received {name} at offset {offset} of {label}");
-                let steps = transaction.into_iter().flat_map(|transaction| transaction.lines(nodes));
-                Evidence::from(format!("{received} with read_committed, but {why}"))
-                    .because(self.at, received)
-                    .and(steps.filter(|line| line.at <= self.at))
-            },
-        );
+        let nodes = ctx.nodes;
+        ctx.counted_finding(check, class, category, &partition.notes, Count::record(uid), || {
+            let (node, name, label) = (nodes.named(self.node), record_name(uid), &partition.label);
+            let received = format!("{node} received {name} at offset {offset} of {label}");
+            let steps = transaction.into_iter().flat_map(|transaction| transaction.lines(nodes));
+            Evidence::from(format!("{received} with read_committed, but {why}"))
+                .because(self.at, received)
+                .and(steps.filter(|line| line.at <= self.at))
+        });
     }
 }

@@ -33,12 +33,12 @@ impl Rule for TransactionResponses {
 
     fn group_response_sent(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         exchange: GroupExchange<'_>,
         response: &Response,
     ) {
-        let (nodes, at, ids) = (context.nodes, context.at, &model.transactions.ids);
+        let (nodes, at, ids) = (ctx.nodes, ctx.at, &model.transactions.ids);
         // X1 checks the requests that change the state.
         let unchanged = |name: &TransactionalId| {
             let state = model.settled(nodes, ids.get(name)?)?;
@@ -46,7 +46,7 @@ impl Rule for TransactionResponses {
         };
         let mut report = |name: &TransactionalId, error: ErrorCode, flaw: Flaw| {
             let Some(category) = flaw else { return };
-            context.bare_violation(Check::WrongResponse, category, || {
+            ctx.bare_violation(Check::WrongResponse, category, || {
                 let (server, api) = (nodes.named(exchange.server), exchange.request.api_key());
                 let (id, error) = (describe::transactional_id(name), describe::error_name(error));
                 Evidence::from(format!("{server} answered {api:?} for {id} with error code {error}"))

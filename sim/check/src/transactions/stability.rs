@@ -19,16 +19,16 @@ impl Rule for LastStableOffsets {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn fetch_served(&mut self, context: &mut Context<'_>, model: &Model, event: &FetchServed) {
+    fn fetch_served(&mut self, ctx: &mut Context<'_>, model: &Model, event: &FetchServed) {
         if let Some(read) = &event.stable
-            && let Some(leader) = replica_of(context, model, event.partition)
+            && let Some(leader) = replica_of(ctx, model, event.partition)
         {
-            check_offset(context, leader, read.last_stable_offset, event.high_watermark);
+            check_offset(ctx, leader, read.last_stable_offset, event.high_watermark);
         }
     }
 
     #[inline]
-    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, ctx: &mut Context<'_>, model: &Model, event: &Event) {
         let (partition, stable) = match event {
             Event::LastStableOffsetChanged(event) => (event.partition, event.last_stable_offset),
             Event::OffsetListed(event)
@@ -38,29 +38,29 @@ impl Rule for LastStableOffsets {
             }
             _ => return,
         };
-        let Some(leader) = replica_of(context, model, partition) else {
+        let Some(leader) = replica_of(ctx, model, partition) else {
             return;
         };
         let start = leader.replica_log.start.min(leader.high_watermark);
         if stable < start {
-            violation!(context, leader, Check::R2 => "a last stable offset is below the log start offset",
+            violation!(ctx, leader, Check::R2 => "a last stable offset is below the log start offset",
                 "has last stable offset {stable}, but its log starts at {start}");
         }
-        check_offset(context, leader, stable, leader.high_watermark);
+        check_offset(ctx, leader, stable, leader.high_watermark);
     }
 }
 
 /// The current node's replica, unless a later leader has started without some of that replica's records.
-fn replica_of<'a>(context: &Context<'_>, model: &'a Model, id: TopicPartition) -> Option<ReplicaRef<'a>> {
+fn replica_of<'a>(ctx: &Context<'_>, model: &'a Model, id: TopicPartition) -> Option<ReplicaRef<'a>> {
     let partition = model.find(id)?;
-    let replica = partition.replica_on(context.node)?;
+    let replica = partition.replica_on(ctx.node)?;
     (!replica.is_given_up(replica.epoch) && replica.high_watermark <= partition.committed_log.end()).then_some(replica)
 }
 
-fn check_offset(context: &mut Context<'_>, leader: ReplicaRef<'_>, stable: Offset, high_watermark: Offset) {
+fn check_offset(ctx: &mut Context<'_>, leader: ReplicaRef<'_>, stable: Offset, high_watermark: Offset) {
     let (partition, committed_log) = (leader.partition, &leader.partition.committed_log);
     if stable > high_watermark {
-        return violation!(context, leader, Check::R2 => "a last stable offset is above the high watermark",
+        return violation!(ctx, leader, Check::R2 => "a last stable offset is above the high watermark",
             "has last stable offset {stable} and high watermark {high_watermark}");
     }
     let min = committed_log.transactions.last_stable_offset(high_watermark);
@@ -78,11 +78,11 @@ fn check_offset(context: &mut Context<'_>, leader: ReplicaRef<'_>, stable: Offse
     } else {
         return;
     };
-    let classification = match stable > max {
+    let class = match stable > max {
         true => disagreement(leader, max),
         false => partition.excuse(Harm::MissedMarker.ongoing().node(leader.node).at(stable)),
     };
-    report(context, leader, (Check::X6, classification, category), || {
+    report(ctx, leader, (Check::X6, class, category), || {
         format!("has last stable offset {stable} in {}, but {why}", partition.label)
     });
 }
@@ -97,13 +97,13 @@ fn disagreement(leader: ReplicaRef<'_>, offset: Offset) -> Classification {
 }
 
 fn report(
-    context: &mut Context<'_>,
+    ctx: &mut Context<'_>,
     leader: ReplicaRef<'_>,
-    (check, classification, category): (Check, Classification, &str),
+    (check, class, category): (Check, Classification, &str),
     describe: impl FnOnce() -> String,
 ) {
-    let (partition, node) = (leader.partition, context.name());
-    context.finding(check, classification, category, &partition.notes, || {
+    let (partition, node) = (leader.partition, ctx.name());
+    ctx.finding(check, class, category, &partition.notes, || {
         format!("{node} {}", describe())
     });
 }
@@ -117,12 +117,12 @@ impl Rule for StableReads {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn fetch_served(&mut self, context: &mut Context<'_>, model: &Model, event: &FetchServed) {
+    fn fetch_served(&mut self, ctx: &mut Context<'_>, model: &Model, event: &FetchServed) {
         if let Some(read) = &event.stable
-            && let Some(leader) = replica_of(context, model, event.partition)
-            && let Some((classification, category, why)) = flaw(leader, event, read)
+            && let Some(leader) = replica_of(ctx, model, event.partition)
+            && let Some((class, category, why)) = flaw(leader, event, read)
         {
-            report(context, leader, (Check::R14, classification, category), || {
+            report(ctx, leader, (Check::R14, class, category), || {
                 let (from, last, label) = (event.from, event.to.plus(-1), &leader.partition.label);
                 format!(
                     "served {} of {label}, but {why}",

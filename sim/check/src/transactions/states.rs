@@ -19,19 +19,19 @@ impl Rule for TransactionStates {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn event(&mut self, context: &mut Context<'_>, model: &Model, event: &Event) {
+    fn event(&mut self, ctx: &mut Context<'_>, model: &Model, event: &Event) {
         let name = match event {
             Event::TransactionChanged(event) => &event.entry.transactional_id,
             Event::TransactionalIdExpired(event) => &event.transactional_id,
             _ => return,
         };
-        check(context, model, &model.transactions.ids[name]);
+        check(ctx, model, &model.transactions.ids[name]);
     }
 }
 
-fn check(context: &mut Context<'_>, model: &Model, id: &Id) {
-    let (log, nodes) = (&model.partitions[id.log], context.nodes);
-    let (Some((write, earlier)), Some(replica)) = (id.writes.split_last(), log.replica_on(context.node)) else {
+fn check(ctx: &mut Context<'_>, model: &Model, id: &Id) {
+    let (log, nodes) = (&model.partitions[id.log], ctx.nodes);
+    let (Some((write, earlier)), Some(replica)) = (id.writes.split_last(), log.replica_on(ctx.node)) else {
         return;
     };
     // The states that the coordinator may have, newest first.
@@ -50,7 +50,7 @@ fn check(context: &mut Context<'_>, model: &Model, id: &Id) {
     }
     let flaws = states.iter().map(|before| {
         let step = Step {
-            context,
+            ctx,
             model,
             id,
             log,
@@ -65,15 +65,15 @@ fn check(context: &mut Context<'_>, model: &Model, id: &Id) {
     else {
         return;
     };
-    let ((check, category), at) = (flaws[0], context.at);
-    context.bare_violation(check, category, || {
+    let ((check, category), at) = (flaws[0], ctx.at);
+    ctx.bare_violation(check, category, || {
         let text = format!("{}: {category}", write.line(nodes, &id.name).text);
         Evidence::from(text).and(id.lines(nodes, at))
     });
 }
 
 struct Step<'a> {
-    context: &'a Context<'a>,
+    ctx: &'a Context<'a>,
     model: &'a Model,
     id: &'a Id,
     log: &'a Partition,
@@ -189,24 +189,21 @@ impl Step<'_> {
     fn start(&self) -> Option<&Write> {
         let is_part = |write: &&Write| {
             write.entry().is_some_and(|entry| is_unfinished(entry.phase))
-                || write.may_be_unconfirmed(self.log, self.context.nodes)
+                || write.may_be_unconfirmed(self.log, self.ctx.nodes)
         };
         self.known().take_while(is_part).last()
     }
 
     /// Whether less than `ms` milliseconds have passed since `write`, on the clock of every possible coordinator.
     fn is_within(&self, write: &Write, ms: u64) -> bool {
-        let (now, nodes) = (
-            self.context.at.time,
-            self.log.replicas.iter().map(|replica| replica.node),
-        );
+        let (now, nodes) = (self.ctx.at.time, self.log.replicas.iter().map(|replica| replica.node));
         // A state gets its timestamp when it is prepared. For a complete state, that is before the markers are sent.
         let stamped = match write.cause() {
             Some(Cause::MarkersWritten) => self.known().find(|of| of.at <= write.at && of.decision().is_some()),
             _ => None,
         };
         let since = stamped.unwrap_or(write).at.time;
-        let error = self.context.nodes.clocks.error(nodes, since, now).spread() + CLOCK_SKEW_MS / 10;
+        let error = self.ctx.nodes.clocks.error(nodes, since, now).spread() + CLOCK_SKEW_MS / 10;
         now.since(since).as_millis() + u128::from(error.unsigned_abs()) < u128::from(ms)
     }
 }

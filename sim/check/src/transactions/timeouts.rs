@@ -21,14 +21,14 @@ pub(crate) struct SlowTransactions;
 impl Rule for SlowTransactions {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn finish(&mut self, context: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
+    fn finish(&mut self, ctx: &mut Context<'_>, model: &Model, _: &Finish<'_>) {
         let mut expired = Vec::new();
         for id in model.transactions.ids.values() {
             let aborts = id
                 .writes
                 .iter()
                 .filter(|write| write.cause() == Some(TransactionCause::Timeout));
-            expired.extend(aborts.filter_map(|abort| Some((left_open(context, model, id, abort)?, abort))));
+            expired.extend(aborts.filter_map(|abort| Some((left_open(ctx, model, id, abort)?, abort))));
         }
         // A producer may use a new transactional id for each transaction, so group the timeouts by node.
         sort_by_key(&mut expired, |(transaction, abort)| {
@@ -36,13 +36,13 @@ impl Rule for SlowTransactions {
         });
         expired.dedup_by_key(|(transaction, _)| transaction.number);
         for expired in expired.chunk_by(|(one, _), (next, _)| one.node == next.node) {
-            report(context, model, expired);
+            report(ctx, model, expired);
         }
     }
 }
 
 /// The transaction that a coordinator aborted, if its application could have ended it and had not tried to.
-fn left_open<'a>(context: &Context<'_>, model: &'a Model, id: &Id, abort: &Write) -> Option<&'a Transaction> {
+fn left_open<'a>(ctx: &Context<'_>, model: &'a Model, id: &Id, abort: &Write) -> Option<&'a Transaction> {
     let mut begun = model.transactions.begun.values().rev();
     let transaction = begun.find(|transaction| transaction.id == id.name && transaction.begun < abort.at)?;
     let (from, until) = (transaction.begun.time, abort.at.time);
@@ -54,8 +54,8 @@ fn left_open<'a>(context: &Context<'_>, model: &'a Model, id: &Id, abort: &Write
     is_slow.then_some(transaction)
 }
 
-fn report(context: &mut Context<'_>, model: &Model, expired: &[(&Transaction, &Write)]) {
-    let ((first, abort), nodes) = (expired[0], context.nodes);
+fn report(ctx: &mut Context<'_>, model: &Model, expired: &[(&Transaction, &Write)]) {
+    let ((first, abort), nodes) = (expired[0], ctx.nodes);
     let begun_here = || {
         model
             .transactions
@@ -67,7 +67,7 @@ fn report(context: &mut Context<'_>, model: &Model, expired: &[(&Transaction, &W
         let mut between = begun_here().filter(|other| (pair[0].0.number..pair[1].0.number).contains(&other.number));
         !between.any(|other| matches!(other.ended, Some((_, Decision::Commit))))
     });
-    let classification = if !is_repeated {
+    let class = if !is_repeated {
         Clause::TransactionTimeout.into()
     } else if expired
         .iter()
@@ -79,13 +79,8 @@ fn report(context: &mut Context<'_>, model: &Model, expired: &[(&Transaction, &W
     };
     let (check, count) = (Check::TimedOutTransaction, expired.len() as u64);
     let category = "a producer keeps its transactions open for longer than transaction.timeout.ms";
-    context.earlier(abort.at).counted_finding(
-        check,
-        classification,
-        category,
-        &Notes::default(),
-        Count::Plus(count),
-        || {
+    ctx.earlier(abort.at)
+        .counted_finding(check, class, category, &Notes::default(), Count::Plus(count), || {
             let sends = expired.iter().flat_map(|(transaction, _)| &transaction.sends);
             let acked = sends.filter(|send| model.sends.ack(model.sends.sends.at(**send)).is_some());
             let text = format!(
@@ -97,6 +92,5 @@ fn report(context: &mut Context<'_>, model: &Model, expired: &[(&Transaction, &W
             );
             let lines = first.lines(nodes).take(1).chain([abort.line(nodes, &first.id)]);
             Evidence::from(with_advice(text, check.way_out())).and(lines)
-        },
-    );
+        });
 }

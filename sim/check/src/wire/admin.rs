@@ -21,7 +21,7 @@ impl Rule for AdminResults {
 
     fn control_response_sent(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         exchange: &Exchange,
         response: &Response,
@@ -52,7 +52,7 @@ impl Rule for AdminResults {
             (Request::DeleteRecords(requested), Response::DeleteRecords(body)) => {
                 let mut pairs = requested.partitions.iter().zip(&body.partitions);
                 pairs.find_map(|((id, before), (_, result))| match (model.find(*id)?, result) {
-                    (partition, Err(ErrorCode::RequestTimedOut)) => timeout_flaw(context, model, partition, sent),
+                    (partition, Err(ErrorCode::RequestTimedOut)) => timeout_flaw(ctx, model, partition, sent),
                     // The leader may have had a different `cleanup.policy` when it handled the request.
                     (partition, _) if partition.guarantee.since > sent => None,
                     (partition, _) => deletion_flaw(partition, *before, *result),
@@ -62,7 +62,7 @@ impl Rule for AdminResults {
         };
         if let Some(category) = flaw {
             let error = describe::error_name(response.errors().first().copied().unwrap_or(ErrorCode::None));
-            violation!(context, exchange, Check::WrongResponse => category, "{category} (error code {error})");
+            violation!(ctx, exchange, Check::WrongResponse => category, "{category} (error code {error})");
         }
     }
 }
@@ -112,25 +112,17 @@ fn deletion_flaw(
 
 /// Checks a DeleteRecords timeout. The request only waits for live replicas, which learn of the deletion from their
 /// next Fetch responses (KIP-107).
-fn timeout_flaw(context: &Context<'_>, model: &Model, partition: &Partition, sent: SimTime) -> Option<&'static str> {
-    let (waited, backoff) = (
-        context.at.time.since(sent),
-        millis(model.config.replica_fetch_backoff_ms),
-    );
+fn timeout_flaw(ctx: &Context<'_>, model: &Model, partition: &Partition, sent: SimTime) -> Option<&'static str> {
+    let (waited, backoff) = (ctx.at.time.since(sent), millis(model.config.replica_fetch_backoff_ms));
     let is_fenced = |slot: usize| {
         model
             .brokers
             .get(&partition.replicas[slot].node)
             .is_some_and(|broker| broker.fenced && broker.changed.time < sent)
     };
-    let follows = |slot: usize| partition.is_in_sync(slot) && partition.is_live(slot, context.nodes);
-    let recovery = Deadline::recovery(
-        Scope::ServersAnd(context.node),
-        Excuses::Impairment,
-        waited + backoff * 2,
-    );
-    let had_time =
-        waited > partition.fetch_wait_max && context.is_overdue(recovery.requiring_leader(context, partition));
+    let follows = |slot: usize| partition.is_in_sync(slot) && partition.is_live(slot, ctx.nodes);
+    let recovery = Deadline::recovery(Scope::ServersAnd(ctx.node), Excuses::Impairment, waited + backoff * 2);
+    let had_time = waited > partition.fetch_wait_max && ctx.is_overdue(recovery.requiring_leader(ctx, partition));
     (had_time
         && (0..partition.replicas.len())
             .all(|slot| follows(slot) || is_fenced(slot) || partition.replicas[slot].unassigned.is_some()))

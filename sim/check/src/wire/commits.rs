@@ -26,9 +26,9 @@ pub(crate) struct RebalanceCallbacks {
 impl Rule for RebalanceCallbacks {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn before_entry(&mut self, context: &mut Context<'_>, model: &Model, entry: &Entry) {
+    fn before_entry(&mut self, ctx: &mut Context<'_>, model: &Model, entry: &Entry) {
         let rebalance = match &entry.what {
-            What::ConsumerOpened(_) => return self.owned.retain(|(node, ..)| *node != context.node),
+            What::ConsumerOpened(_) => return self.owned.retain(|(node, ..)| *node != ctx.node),
             What::Notified(rebalance) => rebalance,
             _ => return,
         };
@@ -39,17 +39,14 @@ impl Rule for RebalanceCallbacks {
             }
         };
         let unexpected = partitions.iter().copied().filter(|id| {
-            let key = model
-                .ids
-                .get(&id.topic)
-                .map(|topic| (context.node, *topic, id.partition));
+            let key = model.ids.get(&id.topic).map(|topic| (ctx.node, *topic, id.partition));
             key.is_some_and(|key| match was_owned {
                 true => !self.owned.remove(&key),
                 false => !self.owned.insert(key),
             })
         });
         if let Some(partition) = unexpected.min() {
-            violation!(context, context.name(), Check::OverlappingOwners => "rebalance callbacks contradict each other",
+            violation!(ctx, ctx.name(), Check::OverlappingOwners => "rebalance callbacks contradict each other",
                 "was told that {} was {what}", model.label(partition));
         }
     }
@@ -66,8 +63,8 @@ pub(crate) struct CleanClose;
 impl Rule for CleanClose {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn before_entry(&mut self, context: &mut Context<'_>, model: &Model, entry: &Entry) {
-        let (&What::ConsumerClosed(took), node, now) = (&entry.what, context.node, context.at.time) else {
+    fn before_entry(&mut self, ctx: &mut Context<'_>, model: &Model, entry: &Entry) {
+        let (&What::ConsumerClosed(took), node, now) = (&entry.what, ctx.node, ctx.at.time) else {
             return;
         };
         let Some(consumer) = model.wire.clients.consumer(node) else {
@@ -78,24 +75,24 @@ impl Rule for CleanClose {
             .wire
             .connections
             .of(node)
-            .filter(|of| of.incarnation == context.nodes.incarnation(node));
+            .filter(|of| of.incarnation == ctx.nodes.incarnation(node));
         let mut in_flight = connections.flat_map(|connection| &connection.exchanges);
         let began = SimTime(now.0.saturating_sub(took.as_nanos() as u64));
-        let category = if context.nodes.clocks.elapsed(node, began, now) >= CLOSE_TIMEOUT {
+        let category = if ctx.nodes.clocks.elapsed(node, began, now) >= CLOSE_TIMEOUT {
             return;
         } else if in_flight.any(|exchange| exchange.api() == ApiKey::OffsetCommit && exchange.sent >= since)
-            && context.is_early(node, since, millis(config.default_api_timeout_ms))
+            && ctx.is_early(node, since, millis(config.default_api_timeout_ms))
         {
             "a consumer closed while a commit was in flight"
         } else if consumer.heartbeat_due.is_some()
             && config.group_instance_id.is_none()
             // A process that was paused finds all its timers expired at once, and has to look up its coordinator again.
-            && !context.is_excused(Scope::Node(node), Excuses::Downtime, context.ago(slack::PROGRESS), now)
+            && !context.is_excused(Scope::Node(node), Excuses::Downtime, ctx.ago(slack::PROGRESS), now)
         {
             "a consumer closed without leaving its group"
         } else {
             return;
         };
-        violation!(context, context.name(), Check::L5 => category, "finished closing after {}", show_seconds(took));
+        violation!(ctx, ctx.name(), Check::L5 => category, "finished closing after {}", show_seconds(took));
     }
 }

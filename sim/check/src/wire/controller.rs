@@ -24,7 +24,7 @@ impl Rule for BrokerSessions {
 
     fn control_response_sent(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         exchange: &Exchange,
         response: &Response,
@@ -50,9 +50,9 @@ impl Rule for BrokerSessions {
             && model
                 .brokers
                 .get(&request.broker)
-                .is_some_and(|registration| registration.changed == context.at)
+                .is_some_and(|registration| registration.changed == ctx.at)
         {
-            violation!(context, exchange, Check::WrongResponse => "a broker was unfenced before it had replayed its own registration",
+            violation!(ctx, exchange, Check::WrongResponse => "a broker was unfenced before it had replayed its own registration",
                 "it unfenced the broker at metadata offset {}", request.current_metadata_offset);
         }
     }
@@ -67,20 +67,14 @@ impl Rule for BrokerSessions {
         }
     }
 
-    fn broker_changed(
-        &mut self,
-        context: &mut Context<'_>,
-        model: &Model,
-        event: &BrokerChanged,
-        _: Option<Registration>,
-    ) {
+    fn broker_changed(&mut self, ctx: &mut Context<'_>, model: &Model, event: &BrokerChanged, _: Option<Registration>) {
         if let Some((controller, epoch, sent)) = self.accepted.remove(&event.broker)
             && event.fenced
-            && controller == context.node
+            && controller == ctx.node
             && !model.wire.heartbeats.is_leaving(epoch)
-            && context.is_early(controller, sent, millis(model.config.broker_session_timeout_ms))
+            && ctx.is_early(controller, sent, millis(model.config.broker_session_timeout_ms))
         {
-            violation!(context, context.name(), Check::L3 => "a broker was fenced before its session had expired",
+            violation!(ctx, ctx.name(), Check::L3 => "a broker was fenced before its session had expired",
                 "fenced broker {}, although it had accepted its heartbeat of {sent}", event.broker);
         }
     }
@@ -99,7 +93,7 @@ impl Rule for ControlledShutdown {
 
     fn control_response_sent(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         exchange: &Exchange,
         response: &Response,
@@ -131,10 +125,10 @@ impl Rule for ControlledShutdown {
                 .nodes
                 .get(&controller)
                 .is_some_and(|voter| voter.since < since)
-            && context.is_early(controller, since, millis(model.config.broker_session_timeout_ms))
+            && ctx.is_early(controller, since, millis(model.config.broker_session_timeout_ms))
             && let Some((other, _)) = model.brokers.iter().find(is_unaware)
         {
-            violation!(context, context.name(), Check::L3 => "a broker was allowed to shut down before the others knew the new leaders",
+            violation!(ctx, ctx.name(), Check::L3 => "a broker was allowed to shut down before the others knew the new leaders",
                 "handed over its partitions at {since}, and broker {other} has sent no heartbeat since");
         }
     }
@@ -150,7 +144,7 @@ impl Rule for ControllerResponses {
 
     fn control_response_sent(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         exchange: &Exchange,
         response: &Response,
@@ -169,7 +163,7 @@ impl Rule for ControllerResponses {
         let (check, category) = match (request, response) {
             // A response sent at the instant when the request became ready cannot have waited for a commit.
             _ if decision.is_some_and(|error| error.is_ok())
-                && exchange.ready_at == context.at.time
+                && exchange.ready_at == ctx.at.time
                 && voter.has_uncommitted() =>
             {
                 (
@@ -192,7 +186,7 @@ impl Rule for ControllerResponses {
             }
             _ => return,
         };
-        violation!(context, exchange, check => category, "in epoch {}, {category}", voter.epoch);
+        violation!(ctx, exchange, check => category, "in epoch {}, {category}", voter.epoch);
     }
 }
 

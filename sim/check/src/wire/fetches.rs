@@ -18,11 +18,11 @@ impl Rule for FetchSessions {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Requests;
 
     #[inline]
-    fn request_sent(&mut self, context: &mut Context<'_>, _: &Model, connection: &Connection, request: &Request) {
+    fn request_sent(&mut self, ctx: &mut Context<'_>, _: &Model, connection: &Connection, request: &Request) {
         let [(last_session, last), (session, epoch)] = connection.fetch_epochs;
         if matches!(request, Request::Fetch(_)) && session == last_session && epoch > 0 && last > 0 && epoch - 1 != last
         {
-            violation!(context, context.name(), Check::WrongResponse => "the epochs of a fetch session are not consecutive",
+            violation!(ctx, ctx.name(), Check::WrongResponse => "the epochs of a fetch session are not consecutive",
                 "sent a fetch with session epoch {epoch} after one with epoch {last}");
         }
     }
@@ -44,18 +44,18 @@ impl Rule for FetchContents {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn response_sent(&mut self, context: &mut Context<'_>, model: &Model, exchange: &Exchange, response: &Response) {
+    fn response_sent(&mut self, ctx: &mut Context<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         let (RequestSummary::Fetch(fetch), Response::Fetch(response)) = (&exchange.requested, response) else {
             return;
         };
-        if context.nodes.had_damage {
+        if ctx.nodes.had_damage {
             let batches = response.partitions.iter().flat_map(|partition| &partition.records);
             for batch in batches.filter(|batch| format::is_corrupt(batch)) {
-                let classification = match model.config.trial_verify_reads {
+                let class = match model.config.trial_verify_reads {
                     true => Classification::Violation,
                     false => Clause::UnverifiedRead.into(),
                 };
-                exchange.rule(context, Check::D3, classification, "a corrupt batch was served", || {
+                exchange.rule(ctx, Check::D3, class, "a corrupt batch was served", || {
                     format!(
                         "the response has a batch with a wrong CRC at offset {}",
                         batch.base_offset()
@@ -72,11 +72,11 @@ impl Rule for FetchContents {
         }
     }
 
-    fn tick(&mut self, context: &mut Context<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
+    fn tick(&mut self, ctx: &mut Context<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
         for (link, ready_at, id, reported) in self.samples.drain(..) {
             let Some(partition) = model
                 .find(id)
-                .filter(|of| of.led_by(link.server, ready_at, context.nodes).is_some())
+                .filter(|of| of.led_by(link.server, ready_at, ctx.nodes).is_some())
             else {
                 continue;
             };
@@ -86,7 +86,7 @@ impl Rule for FetchContents {
                     "a leader reported an end offset above the high watermark",
                 )
             } else if partition
-                .committed_by(link.server, reported, context.nodes)
+                .committed_by(link.server, reported, ctx.nodes)
                 .is_some_and(|at| at < ready_at)
             {
                 (
@@ -96,8 +96,8 @@ impl Rule for FetchContents {
             } else {
                 continue;
             };
-            let (client, server) = (context.nodes.named(link.client), context.nodes.named(link.server));
-            context.violation(check, category, &partition.notes, || {
+            let (client, server) = (ctx.nodes.named(link.client), ctx.nodes.named(link.server));
+            ctx.violation(check, category, &partition.notes, || {
                 format!(
                     "{server} reported high watermark {reported} of {} to {client} at {ready_at} or later",
                     partition.label
@@ -144,13 +144,7 @@ impl Rule for FetchFairness {
     }
 
     #[inline]
-    fn response_received(
-        &mut self,
-        context: &mut Context<'_>,
-        model: &Model,
-        exchange: &Exchange,
-        response: &Response,
-    ) {
+    fn response_received(&mut self, ctx: &mut Context<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         let (RequestSummary::Fetch(fetch), Response::Fetch(response)) = (&exchange.requested, response) else {
             return;
         };
@@ -181,7 +175,7 @@ impl Rule for FetchFairness {
                 !fetch.is_from_consumer
                     && model
                         .limits
-                        .may_have_throttled(context, exchange.link.server, *id, exchange.sent)
+                        .may_have_throttled(ctx, exchange.link.server, *id, exchange.sent)
             };
             requested.skipped = if is_served || requested.from >= requested.end || may_be_withheld() {
                 0
@@ -189,7 +183,7 @@ impl Rule for FetchFairness {
                 requested.skipped + 1
             };
             if requested.skipped == limit {
-                violation!(context, exchange, Check::StalledConsumer => "a partition does not get its turn in Fetch responses",
+                violation!(ctx, exchange, Check::StalledConsumer => "a partition does not get its turn in Fetch responses",
                     "the client waits for records of {}, which {limit} responses in a row have left out", model.label(*id));
             }
         }

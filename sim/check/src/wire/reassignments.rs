@@ -29,7 +29,7 @@ struct Assignment {
 impl Rule for ReassignmentResponses {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn partition_changed(&mut self, context: &mut Context<'_>, _: &Model, change: &StateChange<'_>) {
+    fn partition_changed(&mut self, ctx: &mut Context<'_>, _: &Model, change: &StateChange<'_>) {
         let StateChange {
             partition,
             event,
@@ -46,18 +46,18 @@ impl Rule for ReassignmentResponses {
             target: event.replicas.iter().copied().filter(stays).collect(),
             is_moving: state.is_reassigning(),
         };
-        self.0.add(partition.id, event.offset, context.at.time, assignment);
+        self.0.add(partition.id, event.offset, ctx.at.time, assignment);
     }
 
     fn control_response_sent(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         exchange: &Exchange,
         response: &Response,
     ) {
         let mut report = |id, category| {
-            violation!(context, exchange, Check::WrongResponse => category, "for {}, {category}", model.label(id));
+            violation!(ctx, exchange, Check::WrongResponse => category, "for {}, {category}", model.label(id));
         };
         match (exchange.request(), response) {
             (Some(Request::AlterPartitionReassignments(request)), Response::AlterPartitionReassignments(response)) => {

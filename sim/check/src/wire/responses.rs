@@ -24,14 +24,14 @@ impl Rule for UnexpectedErrors {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Requests;
 
     #[inline]
-    fn response_sent(&mut self, context: &mut Context<'_>, model: &Model, exchange: &Exchange, response: &Response) {
+    fn response_sent(&mut self, ctx: &mut Context<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         /// How long after a fault INVALID_FETCH_SESSION_EPOCH is tolerated: a delayed fetch may start a session that
         /// replaces a newer one.
         const DELAYED: Duration = slack::PROGRESS.saturating_add(slack::TICK);
         if is_routine(response) {
             return;
         }
-        let is_exhausted = |id: &Id| model.has_reached_last_epoch(id, exchange.sent.min(context.ago(slack::RECOVERY)));
+        let is_exhausted = |id: &Id| model.has_reached_last_epoch(id, exchange.sent.min(ctx.ago(slack::RECOVERY)));
         let changes_broker_configs = matches!(
             exchange.request(),
             Some(Request::IncrementalAlterConfigs(request)) if matches!(request.resource, ConfigResource::Broker(_))
@@ -44,8 +44,8 @@ impl Rule for UnexpectedErrors {
             }
             ErrorCode::InvalidRequest if validates_arguments(response) => model.contract.real_clients.is_empty(),
             ErrorCode::InvalidRequest if may_lack_share_state(model, exchange, response) => false,
-            ErrorCode::InvalidRequest if acknowledges_forgotten_records(context, model, exchange, response) => false,
-            ErrorCode::UnknownServerError if may_fail_to_persist(context, model, exchange) => false,
+            ErrorCode::InvalidRequest if acknowledges_forgotten_records(ctx, model, exchange, response) => false,
+            ErrorCode::UnknownServerError if may_fail_to_persist(ctx, model, exchange) => false,
             // A voter with a new disk is no longer a voter, but the other nodes do not know that.
             ErrorCode::InvalidRequest | ErrorCode::UnknownServerError => {
                 let is_for_voter = matches!(
@@ -56,19 +56,18 @@ impl Rule for UnexpectedErrors {
             }
             ErrorCode::InvalidFetchSessionEpoch => {
                 let peers = Scope::ServersAnd(exchange.link.client);
-                context.is_overdue(Deadline::recovery(peers, Excuses::AnyFault, DELAYED))
+                ctx.is_overdue(Deadline::recovery(peers, Excuses::AnyFault, DELAYED))
             }
             _ => false,
         };
         if let Some(error) = response.errors().into_iter().find(is_unexpected) {
-            let classification =
-                if error == ErrorCode::UnknownServerError && adds_dropped_replicas(model, exchange, response) {
-                    Weakness::DroppedReplicaEligible.into()
-                } else {
-                    Classification::Violation
-                };
+            let class = if error == ErrorCode::UnknownServerError && adds_dropped_replicas(model, exchange, response) {
+                Weakness::DroppedReplicaEligible.into()
+            } else {
+                Classification::Violation
+            };
             let category = "a request was rejected as malformed";
-            exchange.rule(context, Check::WrongResponse, classification, category, || {
+            exchange.rule(ctx, Check::WrongResponse, class, category, || {
                 format!("it was rejected with {}", error_name(error))
             });
         }
@@ -86,7 +85,7 @@ fn validates_arguments(response: &Response) -> bool {
 
 /// Whether a leader may have found no state for a member's partition, or lost its connection in the last attempt to
 /// reach the share coordinator. Kafka reports both as UNKNOWN_SERVER_ERROR.
-fn may_fail_to_persist(context: &Context<'_>, model: &Model, exchange: &Exchange) -> bool {
+fn may_fail_to_persist(ctx: &Context<'_>, model: &Model, exchange: &Exchange) -> bool {
     /// How long an attempt waits for its response.
     const ATTEMPT: Duration = Duration::from_secs(30);
     let Some(request) = exchange.request().and_then(SessionRequest::of) else {
@@ -94,11 +93,11 @@ fn may_fail_to_persist(context: &Context<'_>, model: &Model, exchange: &Exchange
     };
     let mut shares = model.shares.partitions().filter(|share| share.group == *request.group);
     shares.any(|share| !share.is_stored_since(model, exchange.sent))
-        || context.is_excused(
+        || ctx.is_excused(
             Scope::Servers,
             Excuses::AnyFault,
-            context.ago(ATTEMPT + slack::RECOVERY),
-            context.at.time,
+            ctx.ago(ATTEMPT + slack::RECOVERY),
+            ctx.at.time,
         )
 }
 
@@ -124,12 +123,7 @@ fn may_lack_share_state(model: &Model, exchange: &Exchange, response: &Response)
 
 /// Whether each acknowledgement that failed with INVALID_REQUEST ends at a record that was acquired before the leader
 /// loaded its partition. Kafka returns that error for an offset past the records in flight.
-fn acknowledges_forgotten_records(
-    context: &Context<'_>,
-    model: &Model,
-    exchange: &Exchange,
-    response: &Response,
-) -> bool {
+fn acknowledges_forgotten_records(ctx: &Context<'_>, model: &Model, exchange: &Exchange, response: &Response) -> bool {
     let Some(request) = exchange.request().and_then(SessionRequest::of) else {
         return false;
     };
@@ -139,7 +133,7 @@ fn acknowledges_forgotten_records(
         let acquired = share.record(offset)?.last_acquired(client, exchange.sent)?;
         Some(
             share
-                .leader(context.nodes, server)
+                .leader(ctx.nodes, server)
                 .is_none_or(|leader| acquired < leader.loaded),
         )
     };
@@ -185,8 +179,8 @@ impl Rule for LeaderResponses {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     #[inline]
-    fn response_sent(&mut self, context: &mut Context<'_>, model: &Model, exchange: &Exchange, response: &Response) {
-        let nodes = context.nodes;
+    fn response_sent(&mut self, ctx: &mut Context<'_>, model: &Model, exchange: &Exchange, response: &Response) {
+        let nodes = ctx.nodes;
         let led = |id: TopicPartition| {
             let partition = model.find(id).filter(|partition| partition.deleted.is_none())?;
             let (replica, leading) = partition.led_by(exchange.link.server, exchange.sent, nodes)?;
@@ -197,7 +191,7 @@ impl Rule for LeaderResponses {
                 leading,
             })
         };
-        let mut check_error = |id, error| led(id).map_or((), |leader| leader.check_error(context, None, error));
+        let mut check_error = |id, error| led(id).map_or((), |leader| leader.check_error(ctx, None, error));
         match (exchange.request(), response) {
             _ if is_routine(response) => {}
             (_, Response::Produce(body)) => body
@@ -212,18 +206,18 @@ impl Rule for LeaderResponses {
                 for ((partition, epoch, spec), of) in request.partitions.iter().zip(&body.partitions) {
                     let Some(leader) = led(*partition) else { continue };
                     if let (OffsetSpec::AtTimestamp(time), ErrorCode::None, None) = (spec, of.error, of.offset) {
-                        leader.check_none_since(context, *time, request.isolation);
+                        leader.check_none_since(ctx, *time, request.isolation);
                     }
-                    leader.check_error(context, *epoch, of.error);
+                    leader.check_error(ctx, *epoch, of.error);
                 }
             }
             (Some(Request::OffsetForLeaderEpoch(request)), Response::OffsetForLeaderEpoch(body)) => {
                 for ((partition, epoch, requested), (_, error, end)) in request.partitions.iter().zip(&body.partitions)
                 {
                     let Some(leader) = led(*partition) else { continue };
-                    leader.check_error(context, *epoch, *error);
+                    leader.check_error(ctx, *epoch, *error);
                     if error.is_ok() {
-                        leader.check_epoch_end(context, *requested, *end);
+                        leader.check_epoch_end(ctx, *requested, *end);
                     }
                 }
             }
@@ -241,13 +235,13 @@ impl Rule for MetadataResponses {
 
     fn control_response_sent(
         &mut self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         exchange: &Exchange,
         response: &Response,
     ) {
         let Response::Metadata(body) = response else { return };
-        if !model.wire.applied.is_current(context, exchange.link.server) {
+        if !model.wire.applied.is_current(ctx, exchange.link.server) {
             return;
         }
 
@@ -259,7 +253,7 @@ impl Rule for MetadataResponses {
                 } else {
                     "omits unfenced"
                 };
-                violation!(context, exchange, Check::WrongResponse => category, "the response {how} broker {broker}");
+                violation!(ctx, exchange, Check::WrongResponse => category, "the response {how} broker {broker}");
             }
         }
         let state_of = |topic, index| {
@@ -279,7 +273,7 @@ impl Rule for MetadataResponses {
                 .is_some_and(|(first, state)| replicas < state.replicas.len() && !first.moves.has_moved)
                 && !partition.moves.has_moved
             {
-                violation!(context, exchange, Check::R8 => "a partition was added with too few replicas",
+                violation!(ctx, exchange, Check::R8 => "a partition was added with too few replicas",
                     "{label} has {replicas} replicas");
             }
             let committed = (
@@ -289,7 +283,7 @@ impl Rule for MetadataResponses {
             );
             if (listed.leader, listed.leader_epoch, listed.isr.len()) != committed || partition.deleted.is_some() {
                 let leader = listed.leader.map_or("none".to_owned(), |leader| leader.to_string());
-                violation!(context, exchange, Check::WrongResponse => category,
+                violation!(ctx, exchange, Check::WrongResponse => category,
                     "the response gives {label} leader {leader} in epoch {} and an ISR of {}", listed.leader_epoch, listed.isr.len());
             }
         }
@@ -306,13 +300,10 @@ struct LeaderResponse<'a> {
 
 impl LeaderResponse<'_> {
     /// Checks the error for a partition. The request may have named a leader epoch (KIP-320).
-    fn check_error(&self, context: &mut Context<'_>, epoch: Option<LeaderEpoch>, error: ErrorCode) {
+    fn check_error(&self, ctx: &mut Context<'_>, epoch: Option<LeaderEpoch>, error: ErrorCode) {
         use ErrorCode as E;
         let (exchange, partition, replica, leading) = (self.exchange, self.partition, self.replica, self.leading);
-        let sufficient = partition
-            .guarantee
-            .highest_min_isr
-            .min(replica.known_replicas(context.at));
+        let sufficient = partition.guarantee.highest_min_isr.min(replica.known_replicas(ctx.at));
         let has_enough = leading.isr.len() >= sufficient && leading.isr_since < exchange.sent;
         let (guarantee, request) = (&partition.guarantee, &exchange.requested);
         let fits = matches!(request, RequestSummary::Produce { largest_batch, .. } if *largest_batch <= u64::from(guarantee.max_message_bytes));
@@ -349,12 +340,12 @@ impl LeaderResponse<'_> {
         } else {
             Check::WrongResponse
         };
-        violation!(context, exchange, check => category,
+        violation!(ctx, exchange, check => category,
             "{} for {}, which it leads in epoch {}", error_name(error), partition.label, replica.epoch);
     }
 
     /// Checks a response that claims that no record has this timestamp or a later one.
-    fn check_none_since(&self, context: &mut Context<'_>, time: Timestamp, isolation: IsolationLevel) {
+    fn check_none_since(&self, ctx: &mut Context<'_>, time: Timestamp, isolation: IsolationLevel) {
         let (exchange, partition, replica) = (self.exchange, self.partition, self.replica);
         let (log, committed) = (&replica.replica_log, replica.high_watermark_at(exchange.sent));
         let committed = match isolation {
@@ -365,13 +356,13 @@ impl LeaderResponse<'_> {
         if let Some(batch) =
             batches.find(|batch| batch.timestamp >= time && log.start <= batch.base && batch.next <= committed)
         {
-            violation!(context, exchange, Check::OffsetsForTimes => "a lookup by timestamp missed a record that the leader has",
+            violation!(ctx, exchange, Check::OffsetsForTimes => "a lookup by timestamp missed a record that the leader has",
                 "{} is said to have no record from timestamp {} on, but has one at offset {}", partition.label, time.0, batch.base);
         }
     }
 
     /// Checks a reported epoch end offset: an epoch ends where the next later epoch starts (KIP-279).
-    fn check_epoch_end(&self, context: &mut Context<'_>, requested: LeaderEpoch, reported: Option<EpochEndOffset>) {
+    fn check_epoch_end(&self, ctx: &mut Context<'_>, requested: LeaderEpoch, reported: Option<EpochEndOffset>) {
         let (exchange, partition, replica) = (self.exchange, self.partition, self.replica);
         let log = replica.replica_log.batches();
         let later = log.get(log.partition_point(|batch| batch.epoch <= requested));
@@ -379,9 +370,9 @@ impl LeaderResponse<'_> {
         let reported = reported.map(|report| report.end_offset);
         if requested <= replica.epoch && end > replica.replica_log.start && reported != Some(end) {
             let (label, reported) = (&partition.label, reported.map_or(-1, |offset| offset.0));
-            let classification = partition.excuse(Harm::StaleEpochs.ongoing().at(end).node(replica.node));
+            let class = partition.excuse(Harm::StaleEpochs.ongoing().at(end).node(replica.node));
             let category = "a leader reported a wrong end offset for an epoch";
-            exchange.rule(context, Check::WrongResponse, classification, category, || {
+            exchange.rule(ctx, Check::WrongResponse, class, category, || {
                 format!("epoch {requested} of {label} is said to end at offset {reported}, but ends at {end}")
             });
         }

@@ -36,7 +36,7 @@ impl Rule for Backoffs {
     }
 
     #[inline]
-    fn response_sent(&mut self, context: &mut Context<'_>, model: &Model, exchange: &Exchange, response: &Response) {
+    fn response_sent(&mut self, ctx: &mut Context<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         if let (Some(Request::ConsumerGroupHeartbeat(request)), Response::ConsumerGroupHeartbeat(response)) =
             (exchange.request(), response)
             && (request.member_epoch, response.error) == (GroupEpoch(0), ErrorCode::FencedMemberEpoch)
@@ -44,7 +44,7 @@ impl Rule for Backoffs {
         {
             self.fenced_joins.insert(exchange.link.client);
         }
-        if is_fruitless(context.at.time, exchange, response) && !was_queued(context, exchange) {
+        if is_fruitless(ctx.at.time, exchange, response) && !was_queued(ctx, exchange) {
             *self
                 .counts
                 .entry((exchange.link.client, exchange.link.server, Some(exchange.api())))
@@ -52,7 +52,7 @@ impl Rule for Backoffs {
         }
     }
 
-    fn spins(&mut self, context: &mut Context<'_>, model: &Model, wakes: u32) {
+    fn spins(&mut self, ctx: &mut Context<'_>, model: &Model, wakes: u32) {
         let config = &model.config;
         let periods = [
             config.log_flush_scheduler_interval_ms,
@@ -64,11 +64,11 @@ impl Rule for Backoffs {
             config.replica_lag_time_max_ms / 2,
         ];
         if u64::from(wakes) > periods.iter().map(|period| 1400 / period.max(&1)).sum() {
-            violation!(context, context.name(), Check::L11 => "a node spins", "woke up {wakes} times within a second and did nothing");
+            violation!(ctx, ctx.name(), Check::L11 => "a node spins", "woke up {wakes} times within a second and did nothing");
         }
     }
 
-    fn tick(&mut self, context: &mut Context<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
+    fn tick(&mut self, ctx: &mut Context<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
         use ApiKey as A;
         let config = &model.config;
         let of_servers = (config
@@ -100,14 +100,14 @@ impl Rule for Backoffs {
                 Some(_) => 1,
             };
             if u128::from(count).saturating_sub(BURST) * backoff.as_millis() > 2000 * in_parallel {
-                let server = context.nodes.named(server);
+                let server = ctx.nodes.named(server);
                 let what = api.map_or_else(|| "connections".to_owned(), |api| format!("{api:?} requests"));
-                let classification = match api == Some(A::ConsumerGroupHeartbeat) && fenced_joins.contains(&client) {
+                let class = match api == Some(A::ConsumerGroupHeartbeat) && fenced_joins.contains(&client) {
                     true => Clause::FencedJoin.into(),
                     false => Classification::Violation,
                 };
-                let (client, category) = (context.nodes.named(client), "a node repeats requests without a backoff");
-                context.finding(Check::L11, classification, category, &Notes::default(), || {
+                let (client, category) = (ctx.nodes.named(client), "a node repeats requests without a backoff");
+                ctx.finding(Check::L11, class, category, &Notes::default(), || {
                     format!("{client} made no progress with {count} {what} to {server} within a second")
                 });
             }
@@ -117,9 +117,9 @@ impl Rule for Backoffs {
 
 /// Whether a request waited for a paused server. On resuming, the server responds to all such requests at once, however
 /// far apart they were sent.
-fn was_queued(context: &Context<'_>, exchange: &Exchange) -> bool {
+fn was_queued(ctx: &Context<'_>, exchange: &Exchange) -> bool {
     let (server, sent) = (Scope::Node(exchange.link.server), exchange.sent);
-    context.at.time.since(sent) > slack::TICK && context.is_excused(server, Excuses::Downtime, sent, sent)
+    ctx.at.time.since(sent) > slack::TICK && ctx.is_excused(server, Excuses::Downtime, sent, sent)
 }
 
 fn looks_for_share_coordinator(exchange: &Exchange) -> bool {

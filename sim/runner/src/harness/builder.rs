@@ -19,7 +19,6 @@ use crate::trial::user_checks::{UserChecks, View};
 ///
 /// ```
 /// use std::time::Duration;
-/// # use sim_engine as sim;
 /// use sim::ConsumerConfig;
 /// use sim::Trial;
 ///
@@ -148,7 +147,6 @@ impl Trial {
     /// returns is a violation with the signature `own: <name>`. A panic is a violation too (`panic: <place>`).
     ///
     /// ```
-    /// # use sim_engine as sim;
     /// # let trial = sim::Trial::from_toml("duration = \"5s\"\ntopics = [{ name = \"orders\" }]");
     /// let trial = trial.check("every order is processed once", |history| {
     ///     for order in history.acked() {
@@ -176,7 +174,6 @@ impl Trial {
     /// the history.
     ///
     /// ```
-    /// # use sim_engine as sim;
     /// # let trial = sim::Trial::from_toml("duration = \"5s\"\ntopics = [{ name = \"orders\" }]");
     /// use sim::Happened;
     ///
@@ -200,7 +197,6 @@ impl Trial {
     /// test notices that bug.
     ///
     /// ```
-    /// # use sim_engine as sim;
     /// # let trial = sim::Trial::from_toml("duration = \"5s\"\ntopics = [{ name = \"orders\" }]");
     /// let trial = trial.quirk("truncate-to-high-watermark");
     /// trial.run(0).assert_pass(); // no election, nothing to truncate
@@ -222,7 +218,6 @@ impl Trial {
     /// test.
     ///
     /// ```
-    /// # use sim_engine as sim;
     /// # let trial = sim::Trial::from_toml("duration = \"5s\"\ntopics = [{ name = \"orders\" }]");
     /// let trial = trial.named("billing/one-instance");
     /// assert_eq!(trial.name(), "billing/one-instance");
@@ -236,7 +231,6 @@ impl Trial {
     /// Writes the files of trials to `<dir>/<name>/<seed>/` instead of `target/trial/<name>/<seed>/`.
     ///
     /// ```
-    /// # use sim_engine as sim;
     /// # let trial = sim::Trial::from_toml("duration = \"5s\"\ntopics = [{ name = \"orders\" }]");
     /// # let scratch = std::env::temp_dir().join(format!("trial-doc-out-{}", std::process::id()));
     /// use sim::Keep;
@@ -254,7 +248,6 @@ impl Trial {
     /// Selects the trials whose files are kept. The default is [`Keep::Failures`].
     ///
     /// ```
-    /// # use sim_engine as sim;
     /// # let trial = sim::Trial::from_toml("duration = \"5s\"\ntopics = [{ name = \"orders\" }]");
     /// use sim::Keep;
     ///

@@ -68,7 +68,6 @@ impl Trial {
     /// [`Run::story`].
     ///
     /// ```
-    /// # use sim_engine as sim;
     /// # let trial = sim::Trial::from_toml("duration = \"5s\"\ntopics = [{ name = \"orders\" }]");
     /// let sweep = trial.sweep(0..3);
     /// assert_eq!((sweep.trials(), sweep.failed()), (3, 0));

@@ -39,7 +39,7 @@ enum Expected {
 }
 
 impl Stall for Expected {
-    fn describe<'a>(&self, model: &'a Model, context: &Context<'_>) -> StallDescription<'a> {
+    fn describe<'a>(&self, model: &'a Model, ctx: &Context<'_>) -> StallDescription<'a> {
         let label = |index: usize| &model.partitions[index].label;
         let (kind, node, partition, awaited) = match *self {
             Expected::Ack(node, send) => {
@@ -75,17 +75,17 @@ impl Stall for Expected {
         StallDescription {
             kind,
             client: Some(node),
-            waiter: context.nodes.named(node).to_string(),
+            waiter: ctx.nodes.named(node).to_string(),
             awaited,
             notes: partition.map(|partition| &partition.notes),
             reads: partition.filter(|_| matches!(self, Expected::Records(..))),
         }
     }
 
-    fn classification(&self, model: &Model, context: &Context<'_>) -> Classification {
+    fn class(&self, model: &Model, ctx: &Context<'_>) -> Classification {
         if let Expected::Records(node, partition, ..) = *self
             && let Some(topic) = model.partitions[partition].topic
-            && model.keeps_deleted_id(context.nodes, node, &model.topics[topic].name)
+            && model.keeps_deleted_id(ctx.nodes, node, &model.topics[topic].name)
         {
             return Clause::KeptTopicId.into();
         }
@@ -110,17 +110,17 @@ impl Rule for ClientStalls {
     }
 
     #[inline]
-    fn event(&mut self, context: &mut Context<'_>, _: &Model, event: &Event) {
+    fn event(&mut self, ctx: &mut Context<'_>, _: &Model, event: &Event) {
         if let Event::FetchRedirected(payload) = event {
             self.redirects
-                .insert((payload.reader, payload.partition), (payload.to, context.at.time));
+                .insert((payload.reader, payload.partition), (payload.to, ctx.at.time));
         }
     }
 
-    fn tick(&mut self, context: &mut Context<'_>, model: &Model, awaited: &[NodeId], _hindered: &[NodeId]) {
-        scan(&mut self.expected, (context, model), |scan| {
+    fn tick(&mut self, ctx: &mut Context<'_>, model: &Model, awaited: &[NodeId], _hindered: &[NodeId]) {
+        scan(&mut self.expected, (ctx, model), |scan| {
             // A client may request metadata from any broker, so all must be up to date.
-            let (nodes, brokers) = (scan.context.nodes, || model.brokers.keys().copied());
+            let (nodes, brokers) = (scan.ctx.nodes, || model.brokers.keys().copied());
             if brokers().any(|node| nodes.is_awake(node) && !scan.has_current_metadata(node))
                 || !brokers().any(|node| scan.serves(node))
             {
@@ -160,7 +160,7 @@ impl Scan<'_, '_, Expected> {
         let (Some(config), Some(client)) = (model.wire.clients.producer(node), model.wire.clients.get(node)) else {
             return;
         };
-        if self.context.at.time.since(send.invoked.time) < millis(config.linger_ms) + slack::TICK {
+        if self.ctx.at.time.since(send.invoked.time) < millis(config.linger_ms) + slack::TICK {
             return;
         }
         // A batch for a partition that the recreated topic lacks waits until it expires.
@@ -183,7 +183,7 @@ impl Scan<'_, '_, Expected> {
             partition.is_damaged(Harm::SplitBatch.since(send.invoked.time))
                 || partition.is_damaged(
                     Harm::RefusedSequence
-                        .since(self.context.ago(client.timing.backoffs))
+                        .since(self.ctx.ago(client.timing.backoffs))
                         .node(node),
                 )
         };
@@ -191,7 +191,7 @@ impl Scan<'_, '_, Expected> {
         // A transaction also needs its coordinator, and the previous transaction needs all of its partitions.
         let mut all = model.partitions.iter().filter(|of| model.exists(of));
         if config.transactional_id.is_some()
-            && (model.has_stuck_producer(self.context.nodes) || !all.all(|of| self.works(of)))
+            && (model.has_stuck_producer(self.ctx.nodes) || !all.all(|of| self.works(of)))
         {
             return;
         }
@@ -208,13 +208,13 @@ impl Scan<'_, '_, Expected> {
 
     /// Expects a commit that was delayed only by throttling to reach the coordinator once the throttle time is over.
     fn commit(&mut self, transaction: &Transaction) {
-        let (node, nodes, wire) = (transaction.node, self.context.nodes, &self.model.wire);
+        let (node, nodes, wire) = (transaction.node, self.ctx.nodes, &self.model.wire);
         if let Some(invoked) = transaction.commit_invoked.map(|at| at.time)
             && transaction.ended.is_none()
             && transaction.abort_invoked.is_none()
             && !nodes.has_ended_since(node, invoked)
             && let Some(client) = wire.clients.get(node).filter(|client| client.interrupted < invoked)
-            && nodes.was_throttled(node, invoked, self.context.at.time)
+            && nodes.was_throttled(node, invoked, self.ctx.at.time)
             && wire.connections.of(node).all(|connection| connection.waits().is_none())
             && self.is_unhindered(node)
         {
@@ -227,7 +227,7 @@ impl Scan<'_, '_, Expected> {
     }
 
     fn consumer(&mut self, stream: &Stream, skipped: Option<Offset>, redirect: Option<(NodeId, SimTime)>) {
-        let (model, nodes, node, index) = (self.model, self.context.nodes, stream.node, stream.partition);
+        let (model, nodes, node, index) = (self.model, self.ctx.nodes, stream.node, stream.partition);
         let (Some(client), Some(consumer)) = (model.wire.clients.get(node), model.wire.clients.consumer(node)) else {
             return;
         };
@@ -263,15 +263,15 @@ impl Scan<'_, '_, Expected> {
         }
         // A consumer stays with its read replica until its lease expires, even if a throttle holds that replica back.
         if let Some((follower, since)) = redirect
-            && self.context.at.time.since(since) < millis(config.metadata_max_age_ms)
-            && model.limits.last_held(partition.id, follower) > Some(self.context.ago(model.throttle_gap()))
+            && self.ctx.at.time.since(since) < millis(config.metadata_max_age_ms)
+            && model.limits.last_held(partition.id, follower) > Some(self.ctx.ago(model.throttle_gap()))
         {
             return;
         }
         let wants_more = !stream.is_paused
             && (stream.is_seeking() || next.is_none_or(|next| !partition.is_drained(next, stream.isolation)));
         let awaits_lookup =
-            (client.found_no_offset).is_some_and(|at| self.context.at.time.since(at) < client.timing.request_timeout);
+            (client.found_no_offset).is_some_and(|at| self.ctx.at.time.since(at) < client.timing.request_timeout);
         if wants_more && !awaits_lookup && config.auto_offset_reset != AutoOffsetReset::None && self.works(partition) {
             // A follower learns the high watermark only from the response to its next fetch.
             let lag = match (&config.client_rack, model.config.replica_selector_class) {
@@ -280,7 +280,7 @@ impl Scan<'_, '_, Expected> {
             };
             // A member that is about to join fetches nothing while its auto-commit keeps failing.
             let delayed_join = match (membership, client.last_error) {
-                (Some(group), Some((failed, ..))) if failed.time > self.context.ago(slack::RECOVERY) => {
+                (Some(group), Some((failed, ..))) if failed.time > self.ctx.ago(slack::RECOVERY) => {
                     group.futile_auto_commits(model, nodes).remove(&node)
                 }
                 _ => None,

@@ -53,10 +53,10 @@ impl Stall for Expected {
         }
     }
 
-    fn classification(&self, model: &Model, context: &Context<'_>) -> Classification {
+    fn class(&self, model: &Model, ctx: &Context<'_>) -> Classification {
         match self {
             Expected::Rebalance(index, ..)
-                if model.groups.list()[*index].is_left_to_classic_members(model, context.nodes) =>
+                if model.groups.list()[*index].is_left_to_classic_members(model, ctx.nodes) =>
             {
                 Weakness::ClassicMembersStall.into()
             }
@@ -68,13 +68,13 @@ impl Stall for Expected {
 impl Rule for GroupStalls {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Clients;
 
-    fn tick(&mut self, context: &mut Context<'_>, model: &Model, awaited: &[NodeId], _hindered: &[NodeId]) {
-        scan(&mut self.0, (context, model), |scan| {
+    fn tick(&mut self, ctx: &mut Context<'_>, model: &Model, awaited: &[NodeId], _hindered: &[NodeId]) {
+        scan(&mut self.0, (ctx, model), |scan| {
             for (index, group) in model.groups.list().iter().enumerate() {
                 if !scan.has_coordinator(group) {
                     continue;
                 }
-                for (member, heard, session) in group.silent(scan.context.at.time) {
+                for (member, heard, session) in group.silent(scan.ctx.at.time) {
                     scan.expect_progress(
                         Expected::Removal(index, member.clone(), heard),
                         Scope::Everyone,
@@ -82,7 +82,7 @@ impl Rule for GroupStalls {
                     );
                 }
                 let Some(epoch) = group.rebalance() else { continue };
-                let members: Vec<_> = model.wire.clients.members(scan.context.nodes, &group.id).collect();
+                let members: Vec<_> = model.wire.clients.members(scan.ctx.nodes, &group.id).collect();
                 if members
                     .iter()
                     .all(|(node, _)| awaited.contains(node) && scan.is_unhindered(*node))
@@ -97,7 +97,7 @@ impl Rule for GroupStalls {
                         millis(model.config.group_initial_rebalance_delay_ms).saturating_mul(members.len() as u32 + 1);
                     let mut budget = group.longest_session() + delay + backoffs;
                     budget += group
-                        .futile_auto_commits(model, scan.context.nodes)
+                        .futile_auto_commits(model, scan.ctx.nodes)
                         .into_values()
                         .max()
                         .unwrap_or_default();

@@ -23,10 +23,10 @@ use crate::verdict::{Check, Classification};
 /// An expected step that has not happened yet. The value includes the waiter's current position, so any progress
 /// creates a different stall with a new deadline.
 trait Stall: Ord + Clone {
-    fn describe<'a>(&self, model: &'a Model, context: &Context<'_>) -> StallDescription<'a>;
+    fn describe<'a>(&self, model: &'a Model, ctx: &Context<'_>) -> StallDescription<'a>;
 
     /// Classifies the stall once it is overdue.
-    fn classification(&self, _: &Model, _: &Context<'_>) -> Classification {
+    fn class(&self, _: &Model, _: &Context<'_>) -> Classification {
         Classification::Violation
     }
 }
@@ -48,26 +48,26 @@ struct StallDescription<'a> {
 /// The cluster's health at one tick, and the potential stalls listed so far.
 struct Scan<'a, 'b, S> {
     model: &'a Model,
-    context: &'a Context<'b>,
+    ctx: &'a Context<'b>,
     expected: Vec<(S, Deadline)>,
 }
 
 /// Calls `list` to collect the currently expected steps, and reports those that are overdue.
 fn scan<S: Stall>(
     open: &mut Obligations<S>,
-    (context, model): (&mut Context<'_>, &Model),
+    (ctx, model): (&mut Context<'_>, &Model),
     list: impl FnOnce(&mut Scan<'_, '_, S>),
 ) {
     let mut scan = Scan {
         model,
-        context,
+        ctx,
         expected: Vec::new(),
     };
-    if model.quorum.works(context.nodes, context.at.time) {
+    if model.quorum.works(ctx.nodes, ctx.at.time) {
         list(&mut scan);
     }
     open.renew(scan.expected);
-    for (stall, Deadline { since, .. }) in open.overdue(context) {
+    for (stall, Deadline { since, .. }) in open.overdue(ctx) {
         let StallDescription {
             kind: (check, category),
             client,
@@ -75,25 +75,19 @@ fn scan<S: Stall>(
             awaited,
             notes,
             reads,
-        } = stall.describe(model, context);
+        } = stall.describe(model, ctx);
         let error = client
-            .and_then(|client| last_error(model, context.nodes, client))
+            .and_then(|client| last_error(model, ctx.nodes, client))
             .filter(|error| error.at.time >= since);
-        let corrupt = reads.and_then(|partition| corrupt_leader(partition, context.nodes));
+        let corrupt = reads.and_then(|partition| corrupt_leader(partition, ctx.nodes));
         let reason = corrupt.as_ref().or(error.as_ref().map(|error| &error.text));
         let reason = reason.map_or("no fault or timer explains it", String::as_str);
         let evidence = Evidence::from(format!("{waiter} has waited for {awaited} since {since}: {reason}"));
         let evidence = evidence
-            .because(context.at, format!("{waiter} was still waiting for {awaited}"))
+            .because(ctx.at, format!("{waiter} was still waiting for {awaited}"))
             .and(error);
-        let classification = stall.classification(model, context);
-        context.finding(
-            check,
-            classification,
-            category,
-            notes.unwrap_or(&Notes::default()),
-            || evidence,
-        );
+        let class = stall.class(model, ctx);
+        ctx.finding(check, class, category, notes.unwrap_or(&Notes::default()), || evidence);
     }
 }
 
@@ -102,12 +96,12 @@ impl<S> Scan<'_, '_, S> {
     fn expect_progress(&mut self, stall: S, scope: Scope, budget: Duration) {
         self.expected.push((
             stall,
-            Deadline::new(scope, Excuses::OnlyChanges, self.context.at.time, budget),
+            Deadline::new(scope, Excuses::OnlyChanges, self.ctx.at.time, budget),
         ));
     }
 
     fn is_unhindered(&self, node: NodeId) -> bool {
-        self.context.is_unhindered(self.model, node)
+        self.ctx.is_unhindered(self.model, node)
     }
 
     /// Whether a broker is unhindered, registered, unfenced and not shutting down.
@@ -115,13 +109,13 @@ impl<S> Scan<'_, '_, S> {
         self.is_unhindered(node)
             && self.model.brokers.get(&node).is_some_and(|of| {
                 !of.fenced
-                    && of.since > self.context.nodes.started_at(node)
+                    && of.since > self.ctx.nodes.started_at(node)
                     && !self.model.wire.heartbeats.is_leaving(of.epoch)
             })
     }
 
     fn has_current_metadata(&self, node: NodeId) -> bool {
-        self.model.wire.applied.is_current(self.context, node)
+        self.model.wire.applied.is_current(self.ctx, node)
     }
 
     /// Whether the group's partition of the offsets topic works.
@@ -132,9 +126,9 @@ impl<S> Scan<'_, '_, S> {
     /// Whether a partition can accept and serve records.
     fn works(&self, partition: &Partition) -> bool {
         let serves =
-            |slot: usize| partition.is_live(slot, self.context.nodes) && self.serves(partition.replicas[slot].node);
+            |slot: usize| partition.is_live(slot, self.ctx.nodes) && self.serves(partition.replicas[slot].node);
         partition.deleted.is_none()
-            && partition.led_for(self.context).is_some()
+            && partition.led_for(self.ctx).is_some()
             && partition
                 .state
                 .as_ref()

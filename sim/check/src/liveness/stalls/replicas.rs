@@ -22,7 +22,7 @@ enum Expected {
 }
 
 impl Stall for Expected {
-    fn describe<'a>(&self, model: &'a Model, context: &Context<'_>) -> StallDescription<'a> {
+    fn describe<'a>(&self, model: &'a Model, ctx: &Context<'_>) -> StallDescription<'a> {
         let (Expected::Leader(index) | Expected::Replication(index, ..)) = *self;
         let partition = &model.partitions[index];
         let (kind, waiter, awaited) = match *self {
@@ -36,7 +36,7 @@ impl Stall for Expected {
             }
             Expected::Replication(_, node, end) => {
                 let kind = (Check::L4, "a follower does not replicate from its leader");
-                let waiter = format!("{} on {}", partition.label, context.nodes.named(node));
+                let waiter = format!("{} on {}", partition.label, ctx.nodes.named(node));
                 let awaited = format!("a Fetch response that moves its log end from offset {end}");
                 (kind, waiter, awaited)
             }
@@ -55,8 +55,8 @@ impl Stall for Expected {
 impl Rule for ReplicaStalls {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
-    fn tick(&mut self, context: &mut Context<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
-        scan(&mut self.0, (context, model), |scan| {
+    fn tick(&mut self, ctx: &mut Context<'_>, model: &Model, _awaited: &[NodeId], _hindered: &[NodeId]) {
+        scan(&mut self.0, (ctx, model), |scan| {
             for (index, partition) in model.partitions.active() {
                 if let Some(state) = partition.state.as_ref().filter(|_| partition.deleted.is_none()) {
                     scan.leader(index, partition, state);
@@ -107,9 +107,7 @@ impl Scan<'_, '_, Expected> {
             if log.end() == leader.replica_log.end() {
                 continue;
             }
-            let is_throttled = self
-                .model
-                .is_replica_throttled(partition.id, node, self.context.at.time);
+            let is_throttled = self.model.is_replica_throttled(partition.id, node, self.ctx.at.time);
             if self.is_ready(node) && self.is_ready(leader.node) && !is_throttled {
                 self.expect_progress(
                     Expected::Replication(index, node, log.end()),

@@ -56,11 +56,11 @@ impl Claims {
             .copied()
     }
 
-    pub(super) fn on_request(&mut self, context: &Context<'_>, reads: &Reads, request: &Request) {
+    pub(super) fn on_request(&mut self, ctx: &Context<'_>, reads: &Reads, request: &Request) {
         let (group, offsets) = match request {
             Request::Produce(body) => {
                 for (partition, _) in &body.partitions {
-                    self.writers.entry(partition.topic).or_default().insert(context.node);
+                    self.writers.entry(partition.topic).or_default().insert(ctx.node);
                 }
                 return;
             }
@@ -71,37 +71,34 @@ impl Claims {
             Request::TxnOffsetCommit(body) => (&body.group, &body.partitions[..]),
             _ => return,
         };
-        self.users.entry(group.clone()).or_default().insert(context.node);
+        self.users.entry(group.clone()).or_default().insert(ctx.node);
         for (partition, _) in offsets {
             self.committing.insert((group.clone(), partition.topic));
             let claim = self.claims.get(&(group.clone(), *partition));
-            if claim.is_none_or(|claim| claim.member.is_none() && claim.node != context.node)
-                && reads.cursor(context.node, *partition).position.is_some()
+            if claim.is_none_or(|claim| claim.member.is_none() && claim.node != ctx.node)
+                && reads.cursor(ctx.node, *partition).position.is_some()
             {
-                self.claim(context, group, None, *partition);
+                self.claim(ctx, group, None, *partition);
             }
         }
     }
 
     /// Applies an event derived from network traffic.
-    pub(crate) fn apply(&mut self, context: &Context<'_>, event: &Event) {
+    pub(crate) fn apply(&mut self, ctx: &Context<'_>, event: &Event) {
         match event {
             Event::PartitionsAssigned(event) => {
-                self.owners
-                    .entry(event.group.clone())
-                    .or_default()
-                    .assigned(context, event);
+                self.owners.entry(event.group.clone()).or_default().assigned(ctx, event);
                 for partition in &event.partitions {
-                    self.claim(context, &event.group, Some(event.member.clone()), *partition);
+                    self.claim(ctx, &event.group, Some(event.member.clone()), *partition);
                 }
             }
             Event::PartitionsRevoked(event) => {
                 let owners = self.owners.entry(event.group.clone()).or_default();
                 for partition in &event.partitions {
-                    owners.released(context.at, context.node, *partition);
+                    owners.released(ctx.at, ctx.node, *partition);
                     let claim = self.claims.get_mut(&(event.group.clone(), *partition));
                     if let Some(claim) = claim.filter(|claim| claim.member.as_ref() == Some(&event.member)) {
-                        claim.released = Some(context.at);
+                        claim.released = Some(ctx.at);
                     }
                 }
             }
@@ -109,13 +106,13 @@ impl Claims {
         }
     }
 
-    fn claim(&mut self, context: &Context<'_>, group: &GroupId, member: Option<MemberId>, partition: TopicPartition) {
+    fn claim(&mut self, ctx: &Context<'_>, group: &GroupId, member: Option<MemberId>, partition: TopicPartition) {
         let claim = Claim {
             group: group.clone(),
             partition,
-            node: context.node,
+            node: ctx.node,
             member,
-            since: context.at,
+            since: ctx.at,
             released: None,
         };
         self.claims.insert((group.clone(), partition), claim);
@@ -125,9 +122,9 @@ impl Claims {
 impl Model {
     /// Sets a group's start offset to the first fetch offset of the partition's owner, since offset resets are not
     /// visible on the wire.
-    pub(super) fn begin_groups(&mut self, context: &Context<'_>, partition: TopicPartition, offset: Offset) {
+    pub(super) fn begin_groups(&mut self, ctx: &Context<'_>, partition: TopicPartition, offset: Offset) {
         for (group, owners) in &self.external.claims.owners {
-            if owners.owner(context.nodes, partition) == Some(context.node) {
+            if owners.owner(ctx.nodes, partition) == Some(ctx.node) {
                 self.positions.begin(group, partition, offset);
             }
         }

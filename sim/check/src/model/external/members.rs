@@ -52,14 +52,14 @@ impl Members {
         self.members.get_mut(group)?.get_mut(member)
     }
 
-    pub(super) fn on_request(&mut self, context: &Context<'_>, request: &Request, out: &mut Output) {
+    pub(super) fn on_request(&mut self, ctx: &Context<'_>, request: &Request, out: &mut Output) {
         match request {
             Request::JoinGroup(join) if join.protocol_type != "consumer" => {
                 _ = self.non_consumer_groups.insert(join.group.clone())
             }
             Request::JoinGroup(join) => {
                 self.longest_session = self.longest_session.max(join.session_timeout);
-                self.join(context, &join.group);
+                self.join(ctx, &join.group);
                 let Some((id, member)) = join
                     .member
                     .as_ref()
@@ -70,17 +70,17 @@ impl Members {
                 // Only a cooperative member keeps its partitions while it joins.
                 let mut subscriptions = join.protocols.iter().map(|(_, bytes)| Subscription::decode(bytes));
                 if !subscriptions.any(|subscription| subscription.is_ok_and(|of| !of.owned.is_empty())) {
-                    member.assign(context.at, (&join.group, id), &[], out);
+                    member.assign(ctx.at, (&join.group, id), &[], out);
                 }
                 member.synced = None;
             }
-            Request::LeaveGroup(leave) => self.leave(context, &leave.group, leave.member.as_ref(), out),
+            Request::LeaveGroup(leave) => self.leave(ctx, &leave.group, leave.member.as_ref(), out),
             Request::ConsumerGroupHeartbeat(heartbeat) if heartbeat.member_epoch < GroupEpoch::ZERO => {
-                self.leave(context, &heartbeat.group, Some(&heartbeat.member), out);
+                self.leave(ctx, &heartbeat.group, Some(&heartbeat.member), out);
             }
             Request::ConsumerGroupHeartbeat(heartbeat) => {
                 self.with_consumer_protocol.insert(heartbeat.group.clone());
-                self.join(context, &heartbeat.group);
+                self.join(ctx, &heartbeat.group);
             }
             _ => {}
         }
@@ -88,25 +88,25 @@ impl Members {
 
     /// Records a join. A restarted process is expected to rejoin its groups, unless it joins a new group, which
     /// suggests that it generates a group id at each start.
-    fn join(&mut self, context: &Context<'_>, group: &GroupId) {
-        let incarnation = context.nodes.incarnation(context.node);
-        if self.joined.insert((context.node, group.clone()), incarnation).is_none() {
+    fn join(&mut self, ctx: &Context<'_>, group: &GroupId) {
+        let incarnation = ctx.nodes.incarnation(ctx.node);
+        if self.joined.insert((ctx.node, group.clone()), incarnation).is_none() {
             self.joined
-                .retain(|(node, _), joined_in| *node != context.node || *joined_in == incarnation);
+                .retain(|(node, _), joined_in| *node != ctx.node || *joined_in == incarnation);
         }
     }
 
-    fn leave(&mut self, context: &Context<'_>, group: &GroupId, member: Option<&MemberId>, out: &mut Output) {
-        self.joined.remove(&(context.node, group.clone()));
-        self.departures.insert((context.node, context.at));
+    fn leave(&mut self, ctx: &Context<'_>, group: &GroupId, member: Option<&MemberId>, out: &mut Output) {
+        self.joined.remove(&(ctx.node, group.clone()));
+        self.departures.insert((ctx.node, ctx.at));
         if let Some(member) = member {
-            self.remove(context.at, group, member, out);
+            self.remove(ctx.at, group, member, out);
         }
     }
 
     pub(super) fn returned(
         &mut self,
-        context: &Context<'_>,
+        ctx: &Context<'_>,
         (sent, request): (At, &Request),
         response: &Response,
         topic: impl Fn(&str) -> Option<TopicId>,
@@ -157,12 +157,12 @@ impl Members {
             .or_default()
             .entry(id.clone())
             .or_insert(Member {
-                node: context.node,
+                node: ctx.node,
                 assigned: SortedMap::new(),
                 synced: None,
             });
-        member.synced = Some(context.at);
-        member.assign(context.at, (group, id), &partitions, out);
+        member.synced = Some(ctx.at);
+        member.assign(ctx.at, (group, id), &partitions, out);
     }
 
     /// The partitions that a member owned, if it was removed before `at`.
@@ -186,11 +186,11 @@ impl Members {
         }
     }
 
-    pub(super) fn process_ended(&mut self, context: &Context<'_>, out: &mut Output) {
-        self.removed.retain(|_, (_, node, _)| *node != context.node);
+    pub(super) fn process_ended(&mut self, ctx: &Context<'_>, out: &mut Output) {
+        self.removed.retain(|_, (_, node, _)| *node != ctx.node);
         for (group, members) in self.members.iter_mut() {
-            for (id, mut member) in members.extract_if(|_, member| member.node == context.node) {
-                member.assign(context.at, (group, &id), &[], out);
+            for (id, mut member) in members.extract_if(|_, member| member.node == ctx.node) {
+                member.assign(ctx.at, (group, &id), &[], out);
             }
         }
     }

@@ -97,11 +97,11 @@ struct Connection {
 struct Output(Vec<Derived>);
 
 impl Output {
-    fn write(&mut self, context: &Context<'_>, what: What) {
+    fn write(&mut self, ctx: &Context<'_>, what: What) {
         self.0.push(Derived::Entry(Entry {
-            at: context.at,
-            process: context.node,
-            incarnation: context.nodes.incarnation(context.node) as u32,
+            at: ctx.at,
+            process: ctx.node,
+            incarnation: ctx.nodes.incarnation(ctx.node) as u32,
             what,
         }));
     }
@@ -164,38 +164,38 @@ impl External {
 
 /// Handlers for network traffic. `context.node` is the client, except in `wire_event`.
 impl Model {
-    pub fn wire_requested(&mut self, context: &Context<'_>, link: Link, id: RequestId, request: &Request) {
+    pub fn wire_requested(&mut self, ctx: &Context<'_>, link: Link, id: RequestId, request: &Request) {
         self.command_sent(link, id, request);
         // The operator looks up and commits offsets, but is not a consumer.
-        if self.is_operator(context.node) {
+        if self.is_operator(ctx.node) {
             return;
         }
-        if self.contract.is_under_test(context.node) {
-            self.external.handling.on_request(context.at, link, id, request);
+        if self.contract.is_under_test(ctx.node) {
+            self.external.handling.on_request(ctx.at, link, id, request);
         }
-        self.external.claims.on_request(context, &self.external.reads, request);
+        self.external.claims.on_request(ctx, &self.external.reads, request);
         if let Request::Produce(body) = request {
-            return self.produce_sent(context, link, id, body);
+            return self.produce_sent(ctx, link, id, body);
         }
         let external = &mut self.external;
         let connection = external.connections.entry(link.number).or_default();
         connection.client = Some(link.client);
-        connection.open.insert(id, (context.at, request.clone()));
-        external.transactions.requested(context, request, &mut external.derived);
+        connection.open.insert(id, (ctx.at, request.clone()));
+        external.transactions.requested(ctx, request, &mut external.derived);
         match request {
             Request::Fetch(body) => {
                 for fetch in &body.partitions {
                     connection.positions.insert(fetch.partition, fetch.fetch_offset);
                     external
                         .reads
-                        .fetches(context.node, fetch.partition, fetch.fetch_offset, body.isolation);
+                        .fetches(ctx.node, fetch.partition, fetch.fetch_offset, body.isolation);
                 }
                 for fetch in &body.partitions {
-                    self.note_position(context, fetch.partition, fetch.fetch_offset);
-                    self.begin_groups(context, fetch.partition, fetch.fetch_offset);
+                    self.note_position(ctx, fetch.partition, fetch.fetch_offset);
+                    self.begin_groups(ctx, fetch.partition, fetch.fetch_offset);
                 }
             }
-            _ => external.members.on_request(context, request, &mut external.derived),
+            _ => external.members.on_request(ctx, request, &mut external.derived),
         }
     }
 
@@ -211,22 +211,22 @@ impl Model {
         external.sends.responded(link, id);
     }
 
-    pub fn wire_returned(&mut self, context: &Context<'_>, link: Link, id: RequestId, response: &Response) {
+    pub fn wire_returned(&mut self, ctx: &Context<'_>, link: Link, id: RequestId, response: &Response) {
         self.command_returned(link, id, response);
         let external = &mut self.external;
-        external.handling.returned(context.at, link, id, response);
+        external.handling.returned(ctx.at, link, id, response);
         if let Response::Produce(body) = response {
-            return external.sends.returned(context, link, id, body, &mut external.derived);
+            return external.sends.returned(ctx, link, id, body, &mut external.derived);
         }
         let connection = external.connections.get_mut(&link.number);
         let Some((sent, request)) = connection.and_then(|connection| connection.open.remove(&id)) else {
             return;
         };
         let out = &mut external.derived;
-        external.transactions.returned(context, (sent, &request), response, out);
-        external.resets.returned(context, &external.reads, &request, response);
-        self.note_shared_epoch(context, &request, response);
-        self.consumer_received(context, link, &request, response);
+        external.transactions.returned(ctx, (sent, &request), response, out);
+        external.resets.returned(ctx, &external.reads, &request, response);
+        self.note_shared_epoch(ctx, &request, response);
+        self.consumer_received(ctx, link, &request, response);
         let (ids, topics, external) = (&self.ids, &self.topics, &mut self.external);
         let current = |name: &str| {
             let named = ids.iter().filter(|(_, index)| topics[**index].name == name);
@@ -234,19 +234,19 @@ impl Model {
         };
         external
             .members
-            .returned(context, (sent, &request), response, current, &mut external.derived);
+            .returned(ctx, (sent, &request), response, current, &mut external.derived);
     }
 
     /// Handles a connection that the client closed or lost. The broker may still read requests that were already sent.
-    pub fn wire_closed(&mut self, context: &Context<'_>, link: Link) {
+    pub fn wire_closed(&mut self, ctx: &Context<'_>, link: Link) {
         let connection = self.external.connections.remove(&link.number);
         for (_, request) in connection.iter().flat_map(|connection| connection.open.values()) {
             self.external
                 .handling
                 .request_periods
-                .lost(context.at.time, link.client, request.api_key());
+                .lost(ctx.at.time, link.client, request.api_key());
         }
-        self.external.sends.closed(context, link, &mut self.external.derived);
+        self.external.sends.closed(ctx, link, &mut self.external.derived);
     }
 
     /// Notes that the broker will read no more requests from a connection.
@@ -255,49 +255,49 @@ impl Model {
     }
 
     /// Handles an event traced by a server, before the rest of the model applies it.
-    pub fn wire_event(&mut self, context: &Context<'_>, event: &Event) {
+    pub fn wire_event(&mut self, ctx: &Context<'_>, event: &Event) {
         if let Event::OffsetCommitted(payload) = event
             && self.groups.is_reset(payload)
         {
             let key = (payload.group.clone(), payload.partition);
             let previous = self.external.reads.committed.get(&key).map(|(offset, _)| *offset);
             self.external.reads.highest.remove(&key);
-            self.offset_reset(context, payload, previous);
+            self.offset_reset(ctx, payload, previous);
         }
         let external = &mut self.external;
         match event {
-            Event::Appended(payload) if payload.role == ReplicaRole::Leader => self.identify(context, payload),
+            Event::Appended(payload) if payload.role == ReplicaRole::Leader => self.identify(ctx, payload),
             Event::OffsetCommitted(payload) => {
                 external
                     .reads
-                    .commits(context.at, &payload.group, payload.partition, payload.offset)
+                    .commits(ctx.at, &payload.group, payload.partition, payload.offset)
             }
             Event::TxnOffsetApplied(payload) => {
                 external
                     .reads
-                    .commits(context.at, &payload.group, payload.partition, payload.offset)
+                    .commits(ctx.at, &payload.group, payload.partition, payload.offset)
             }
             Event::TopicDeleted(payload) => _ = external.reads.deleted.insert(payload.topic),
             Event::MemberRemoved(payload) => {
                 external
                     .members
-                    .expel(context.at, &payload.group, &payload.member, &mut external.derived)
+                    .expel(ctx.at, &payload.group, &payload.member, &mut external.derived)
             }
             _ => {}
         }
     }
 
     /// Handles the exit of the process on `context.node`.
-    pub fn wire_process_ended(&mut self, context: &Context<'_>) {
+    pub fn wire_process_ended(&mut self, ctx: &Context<'_>) {
         let external = &mut self.external;
-        external.members.process_ended(context, &mut external.derived);
-        external.resets.process_ended(context.node);
-        external.reads.process_ended(context.node);
-        external.sends.process_ended(context, &mut external.derived);
+        external.members.process_ended(ctx, &mut external.derived);
+        external.resets.process_ended(ctx.node);
+        external.reads.process_ended(ctx.node);
+        external.sends.process_ended(ctx, &mut external.derived);
     }
 
     /// Ends the trial: sends that are still unacknowledged get an unknown outcome.
-    pub fn wire_finish(&mut self, context: &Context<'_>) {
-        self.external.sends.finish(context.at, &mut self.external.derived);
+    pub fn wire_finish(&mut self, ctx: &Context<'_>) {
+        self.external.sends.finish(ctx.at, &mut self.external.derived);
     }
 }

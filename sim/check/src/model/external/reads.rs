@@ -124,26 +124,20 @@ impl Reads {
 
 impl Model {
     /// Updates cursors and committed offsets from a response that reached a client.
-    pub(super) fn consumer_received(
-        &mut self,
-        context: &Context<'_>,
-        link: Link,
-        request: &Request,
-        response: &Response,
-    ) {
+    pub(super) fn consumer_received(&mut self, ctx: &Context<'_>, link: Link, request: &Request, response: &Response) {
         let reads = &mut self.external.reads;
         match (request, response) {
             (Request::Fetch(requested), Response::Fetch(body)) => body
                 .partitions
                 .iter()
-                .for_each(|read| self.delivered(context, link, read, requested.isolation)),
+                .for_each(|read| self.delivered(ctx, link, read, requested.isolation)),
             (_, Response::ShareFetch(body)) => body
                 .partitions
                 .iter()
-                .for_each(|result| self.acquired(context, link, result)),
+                .for_each(|result| self.acquired(ctx, link, result)),
             (_, Response::ListOffsets(body)) => {
                 for (partition, offset) in body.partitions.iter().filter_map(|of| Some((of.partition, of.offset?))) {
-                    let cursor = reads.cursor_mut(context.node, partition);
+                    let cursor = reads.cursor_mut(ctx.node, partition);
                     cursor.max_requested = cursor.max_requested.max(offset);
                 }
             }
@@ -154,9 +148,9 @@ impl Model {
                         reads.committed.remove(&(requested.group.clone(), *partition));
                         continue;
                     };
-                    let cursor = reads.cursor_mut(context.node, *partition);
+                    let cursor = reads.cursor_mut(ctx.node, *partition);
                     cursor.reached = cursor.reached.max(Some(offset));
-                    reads.commits(context.at, &requested.group, *partition, offset);
+                    reads.commits(ctx.at, &requested.group, *partition, offset);
                 }
             }
             _ => {}
@@ -164,7 +158,7 @@ impl Model {
     }
 
     /// Records the deliveries of a ShareFetch response. A share consumer has no position, so its cursor is unchanged.
-    fn acquired(&mut self, context: &Context<'_>, link: Link, result: &ShareFetchPartitionResponse) {
+    fn acquired(&mut self, ctx: &Context<'_>, link: Link, result: &ShareFetchPartitionResponse) {
         let batches = result.records.iter().filter(|batch| !batch.is_control());
         let present: Vec<Offset> = batches.flat_map(offsets).collect();
         for range in &result.acquired {
@@ -178,8 +172,8 @@ impl Model {
                 .entry(result.partition)
                 .or_default()
                 .push(Delivery {
-                    at: context.at,
-                    node: context.node,
+                    at: ctx.at,
+                    node: ctx.node,
                     broker: link.server,
                     high_watermark: offsets.end,
                     offsets,
@@ -187,13 +181,7 @@ impl Model {
         }
     }
 
-    fn delivered(
-        &mut self,
-        context: &Context<'_>,
-        link: Link,
-        read: &FetchPartitionResponse,
-        isolation: IsolationLevel,
-    ) {
+    fn delivered(&mut self, ctx: &Context<'_>, link: Link, read: &FetchPartitionResponse, isolation: IsolationLevel) {
         let (Some(last), partition) = (read.records.last(), read.partition) else {
             return;
         };
@@ -221,24 +209,24 @@ impl Model {
                 is_probe: false,
             }));
         }
-        let cursor = self.external.reads.cursor_mut(context.node, partition);
+        let cursor = self.external.reads.cursor_mut(ctx.node, partition);
         let next = last.next_offset();
         if cursor.delivered.is_none_or(|(delivered, _)| delivered < next) {
-            cursor.delivered = Some((next, context.at));
+            cursor.delivered = Some((next, ctx.at));
         }
         cursor.reached = cursor.reached.max(Some(next));
         cursor.position = cursor.position.max(Some(next));
         if let Some(first) = records.first() {
             let deliveries = self.external.handling.deliveries.entry(partition).or_default();
             deliveries.push(Delivery {
-                at: context.at,
-                node: context.node,
+                at: ctx.at,
+                node: ctx.node,
                 broker: link.server,
                 offsets: first.offset..next,
                 high_watermark: read.high_watermark,
             });
             self.reads.consumed += records.len() as u64;
-            self.external.derived.write(context, What::Polled(records));
+            self.external.derived.write(ctx, What::Polled(records));
         }
     }
 }

@@ -52,9 +52,9 @@ impl Resets {
         self.0.entry(partition).or_default().entry(node).or_default()
     }
 
-    fn fetches(&mut self, context: &Context<'_>, partition: TopicPartition, offset: Offset) {
-        let consumer = self.consumer(context.node, partition);
-        consumer.first_fetch.get_or_insert(context.at.time);
+    fn fetches(&mut self, ctx: &Context<'_>, partition: TopicPartition, offset: Offset) {
+        let consumer = self.consumer(ctx.node, partition);
+        consumer.first_fetch.get_or_insert(ctx.at.time);
         consumer.position = Position::Valid(offset);
         let used = consumer.lookups.drain(..).find(|lookup| lookup.skipped.end == offset);
         consumer.resets.extend(used.filter(|reset| !reset.skipped.is_empty()));
@@ -70,8 +70,8 @@ impl Resets {
 
     /// Records that a consumer without a valid position skips the deleted records before `end`. This holds however it
     /// found its offset: franz-go asks for a timestamp, and others use the log start offset.
-    fn skips_deleted(&mut self, context: &Context<'_>, partition: TopicPartition, end: Offset) {
-        let consumer = self.consumer(context.node, partition);
+    fn skips_deleted(&mut self, ctx: &Context<'_>, partition: TopicPartition, end: Offset) {
+        let consumer = self.consumer(ctx.node, partition);
         let start = match consumer.position {
             Position::Valid(_) => return,
             Position::OutOfRange(offset) => offset,
@@ -79,7 +79,7 @@ impl Resets {
         };
         if start < end {
             consumer.resets.push(Reset {
-                at: context.at,
+                at: ctx.at,
                 skipped: start..end,
                 clause: Clause::DeletionIgnoresConsumers,
                 was_out_of_range: matches!(consumer.position, Position::OutOfRange(_)),
@@ -88,11 +88,11 @@ impl Resets {
         }
     }
 
-    pub(super) fn returned(&mut self, context: &Context<'_>, reads: &Reads, request: &Request, response: &Response) {
+    pub(super) fn returned(&mut self, ctx: &Context<'_>, reads: &Reads, request: &Request, response: &Response) {
         match (request, response) {
             (_, Response::OffsetFetch(body)) => {
                 for (partition, _) in body.partitions.iter().filter(|(_, stored)| stored.is_none()) {
-                    self.consumer(context.node, *partition).position = Position::None;
+                    self.consumer(ctx.node, *partition).position = Position::None;
                 }
             }
             (_, Response::Fetch(body)) => {
@@ -101,7 +101,7 @@ impl Resets {
                     .iter()
                     .filter(|read| read.error == ErrorCode::OffsetOutOfRange)
                 {
-                    let position = &mut self.consumer(context.node, read.partition).position;
+                    let position = &mut self.consumer(ctx.node, read.partition).position;
                     if let Position::Valid(offset) = *position {
                         *position = Position::OutOfRange(offset);
                     }
@@ -111,7 +111,7 @@ impl Resets {
                 for (partition, _, spec) in &requested.partitions {
                     let found = body.partitions.iter().find(|found| found.partition == *partition);
                     if let Some(offset) = found.and_then(|found| found.offset) {
-                        self.looked_up(context, reads, *partition, *spec, offset);
+                        self.looked_up(ctx, reads, *partition, *spec, offset);
                     }
                 }
             }
@@ -119,15 +119,8 @@ impl Resets {
         }
     }
 
-    fn looked_up(
-        &mut self,
-        context: &Context<'_>,
-        reads: &Reads,
-        partition: TopicPartition,
-        spec: OffsetSpec,
-        to: Offset,
-    ) {
-        let consumer = self.consumer(context.node, partition);
+    fn looked_up(&mut self, ctx: &Context<'_>, reads: &Reads, partition: TopicPartition, spec: OffsetSpec, to: Offset) {
+        let consumer = self.consumer(ctx.node, partition);
         let clause = match spec {
             OffsetSpec::Latest => Clause::ResetToLatest,
             OffsetSpec::Earliest => Clause::DeletionIgnoresConsumers,
@@ -144,7 +137,7 @@ impl Resets {
                 (Offset::ZERO, committed.map(|(group, _)| group.clone()).collect())
             }
         };
-        let (at, skipped) = (context.at, from..to);
+        let (at, skipped) = (ctx.at, from..to);
         consumer.lookups.truncate(MAX_LOOKUPS - 1);
         consumer.lookups.push_front(Reset {
             at,
@@ -164,29 +157,24 @@ impl Resets {
 
 impl Model {
     /// Records that the client `context.node` fetches a partition from `offset`.
-    pub(super) fn note_position(&mut self, context: &Context<'_>, partition: TopicPartition, offset: Offset) {
+    pub(super) fn note_position(&mut self, ctx: &Context<'_>, partition: TopicPartition, offset: Offset) {
         let log_start = self.find(partition).map_or(Offset::ZERO, |known| known.deleted_below);
-        let is_first = self
-            .external
-            .resets
-            .consumer(context.node, partition)
-            .first_fetch
-            .is_none();
+        let is_first = self.external.resets.consumer(ctx.node, partition).first_fetch.is_none();
         // Most clients know a partition by its name, and keep their position when its topic is recreated.
-        let was_reached = |deleted| self.external.reads.cursor(context.node, deleted).position >= Some(offset);
+        let was_reached = |deleted| self.external.reads.cursor(ctx.node, deleted).position >= Some(offset);
         let is_inherited = is_first && self.namesakes(partition).skip(1).any(was_reached);
         let resets = &mut self.external.resets;
         if is_inherited {
-            resets.consumer(context.node, partition).resets.push(Reset {
-                at: context.at,
+            resets.consumer(ctx.node, partition).resets.push(Reset {
+                at: ctx.at,
                 skipped: Offset::ZERO..offset,
                 clause: Clause::RecreatedTopic,
                 was_out_of_range: false,
                 positioned: Vec::new(),
             });
         }
-        resets.skips_deleted(context, partition, offset.min(log_start));
-        resets.fetches(context, partition, offset);
+        resets.skips_deleted(ctx, partition, offset.min(log_start));
+        resets.fetches(ctx, partition, offset);
     }
 
     /// The resets in a partition by the consumers of these groups, or by any program if there are no groups.

@@ -133,7 +133,7 @@ fn digest(partition: TopicPartition, (record, fingerprint): &(Record, u32)) -> (
 }
 
 impl Model {
-    pub(super) fn produce_sent(&mut self, context: &Context<'_>, link: Link, id: RequestId, request: &ProduceRequest) {
+    pub(super) fn produce_sent(&mut self, ctx: &Context<'_>, link: Link, id: RequestId, request: &ProduceRequest) {
         let mut attempt = Attempt {
             id,
             acks: request.acks,
@@ -153,11 +153,11 @@ impl Model {
                     .as_ref()
                     .filter(|_| batch.is_transactional())?
                     .transactional_id;
-                Some(transactions.current(context, id, (batch.producer_id(), batch.producer_epoch()), out))
+                Some(transactions.current(ctx, id, (batch.producer_id(), batch.producer_epoch()), out))
             };
             let to = (topic.unwrap_or_default().into(), *partition);
             let next = sends.batches.len();
-            let index = sends.invoke(context, link, to, batch, transaction, out);
+            let index = sends.invoke(ctx, link, to, batch, transaction, out);
             sends.batches[index].unrefused += 1;
             let pipelines = self.external.pipelines.iter_mut();
             for pipeline in pipelines.filter(|pipeline| index == next && pipeline.writes(topic.unwrap_or_default())) {
@@ -171,7 +171,7 @@ impl Model {
                 records: batch.clone(),
             });
             if request.acks == Acks::None {
-                sends.acknowledge(context, index, None, Acks::None, out);
+                sends.acknowledge(ctx, index, None, Acks::None, out);
             }
         }
         let (_, unserved) = sends
@@ -202,7 +202,7 @@ impl Model {
     }
 
     /// Matches a leader's append to the send behind it, and passes the uids to the committed log and the pipelines.
-    pub(super) fn identify(&mut self, context: &Context<'_>, event: &Appended) {
+    pub(super) fn identify(&mut self, ctx: &Context<'_>, event: &Appended) {
         let batch = &event.batch;
         if let Some(marker) = batch.end_txn_marker() {
             let span = (self.partition_index(event.partition), batch.producer_id());
@@ -216,7 +216,7 @@ impl Model {
         } else {
             vec![event.partition]
         };
-        let Some(first) = self.external.sends.appended(context.node, event, &targets, is_real) else {
+        let Some(first) = self.external.sends.appended(ctx.node, event, &targets, is_real) else {
             return;
         };
         let index = self.partition_index(event.partition);
@@ -241,7 +241,7 @@ impl Model {
             for ((record, _), uid) in records(batch).iter().zip((first.0..).map(Uid)) {
                 pipeline.appended(
                     &mut self.external.matcher,
-                    context.at,
+                    ctx.at,
                     topic,
                     (index, producer),
                     uid,
@@ -262,7 +262,7 @@ impl Sends {
     /// can deduplicate.
     fn invoke(
         &mut self,
-        context: &Context<'_>,
+        ctx: &Context<'_>,
         link: Link,
         (topic, partition): (TopicName, TopicPartition),
         batch: &RecordBatch,
@@ -321,14 +321,14 @@ impl Sends {
                 is_probe: false,
                 transaction,
             };
-            out.write(context, What::SendInvoked(sent));
+            out.write(ctx, What::SendInvoked(sent));
         }
         index
     }
 
     fn acknowledge(
         &mut self,
-        context: &Context<'_>,
+        ctx: &Context<'_>,
         index: usize,
         base_offset: Option<Offset>,
         acks: Acks,
@@ -338,7 +338,7 @@ impl Sends {
         if batch.open.take().is_some() {
             let (uids, partition) = (batch.uids().collect(), batch.partition);
             out.write(
-                context,
+                ctx,
                 What::SendsOk(SendsOk {
                     uids,
                     partition,
@@ -351,7 +351,7 @@ impl Sends {
 
     /// Handles an attempt that ended without an acknowledgement. An idempotent batch stays open, since a retry may
     /// still succeed.
-    fn fail(&mut self, context: &Context<'_>, sent: &AttemptedBatch, error: ErrorCode, out: &mut Output) {
+    fn fail(&mut self, ctx: &Context<'_>, sent: &AttemptedBatch, error: ErrorCode, out: &mut Output) {
         let batch = &mut self.batches[sent.index];
         let Some(last_error) = &mut batch.open else { return };
         *last_error = error;
@@ -360,7 +360,7 @@ impl Sends {
             self.in_doubt.insert(digest(batch.partition, record), uid);
         }
         if batch.producer.is_none() {
-            batch.give_up(|what| out.write(context, what));
+            batch.give_up(|what| out.write(ctx, what));
         }
     }
 
@@ -425,7 +425,7 @@ impl Sends {
 
     pub(super) fn returned(
         &mut self,
-        context: &Context<'_>,
+        ctx: &Context<'_>,
         link: Link,
         id: RequestId,
         body: &ProduceResponse,
@@ -441,10 +441,10 @@ impl Sends {
                 .find(|result| result.partition == batch.partition)
             {
                 Some(result) if result.error.is_ok() => {
-                    self.acknowledge(context, batch.index, result.base_offset, attempt.acks, out)
+                    self.acknowledge(ctx, batch.index, result.base_offset, attempt.acks, out)
                 }
                 result => self.fail(
-                    context,
+                    ctx,
                     batch,
                     result.map_or(ErrorCode::UnknownServerError, |of| of.error),
                     out,
@@ -453,10 +453,10 @@ impl Sends {
         }
     }
 
-    pub(super) fn closed(&mut self, context: &Context<'_>, link: Link, out: &mut Output) {
+    pub(super) fn closed(&mut self, ctx: &Context<'_>, link: Link, out: &mut Output) {
         for attempt in self.awaited.remove(&link.number).into_iter().flatten() {
             for batch in &attempt.batches {
-                self.fail(context, batch, ErrorCode::NetworkException, out);
+                self.fail(ctx, batch, ErrorCode::NetworkException, out);
             }
         }
         self.unserved
@@ -479,18 +479,14 @@ impl Sends {
         }
     }
 
-    pub(super) fn process_ended(&mut self, context: &Context<'_>, out: &mut Output) {
-        self.unserved.retain(|_, (server, _)| *server != context.node);
-        for batch in self
-            .batches
-            .iter_mut()
-            .filter(|batch| batch.link.client == context.node)
-        {
+    pub(super) fn process_ended(&mut self, ctx: &Context<'_>, out: &mut Output) {
+        self.unserved.retain(|_, (server, _)| *server != ctx.node);
+        for batch in self.batches.iter_mut().filter(|batch| batch.link.client == ctx.node) {
             // The history uses UNKNOWN_SERVER_ERROR for sends that are in flight when their process ends.
             if batch.unrefused > 0 {
                 batch.open = batch.open.map(|_| ErrorCode::UnknownServerError);
             }
-            batch.give_up(|what| out.write(context, what));
+            batch.give_up(|what| out.write(ctx, what));
         }
     }
 

@@ -36,9 +36,9 @@ fn decision(result: TransactionResult) -> Decision {
 }
 
 impl Output {
-    fn step(&mut self, context: &Context<'_>, id: &TransactionalId, step: TransactionStep) {
+    fn step(&mut self, ctx: &Context<'_>, id: &TransactionalId, step: TransactionStep) {
         let transactional_id = id.clone();
-        self.write(context, What::Transaction(Transactional { transactional_id, step }));
+        self.write(ctx, What::Transaction(Transactional { transactional_id, step }));
     }
 }
 
@@ -46,7 +46,7 @@ impl Transactions {
     /// The transaction to which a producer adds new records or offsets. After an EndTxn request, that is the next one.
     pub fn current(
         &mut self,
-        context: &Context<'_>,
+        ctx: &Context<'_>,
         id: &TransactionalId,
         producer: Producer,
         out: &mut Output,
@@ -57,27 +57,27 @@ impl Transactions {
         let number = TransactionNumber(NonZeroU32::MIN.saturating_add(self.begun));
         self.begun += 1;
         self.open.insert(producer, OpenTransaction { number, ending: None });
-        out.step(context, id, TransactionStep::Begun(number, producer.0, producer.1));
+        out.step(ctx, id, TransactionStep::Begun(number, producer.0, producer.1));
         number
     }
 
-    pub fn requested(&mut self, context: &Context<'_>, request: &Request, out: &mut Output) {
+    pub fn requested(&mut self, ctx: &Context<'_>, request: &Request, out: &mut Output) {
         match request {
             Request::TxnOffsetCommit(commit) => {
                 let id = &commit.transactional_id;
-                let number = self.current(context, id, (commit.producer_id, commit.producer_epoch), out);
+                let number = self.current(ctx, id, (commit.producer_id, commit.producer_epoch), out);
                 let offsets = commit.partitions.iter().map(|(partition, at)| (*partition, at.offset));
                 let step = TransactionStep::OffsetsSent(number, commit.group.clone(), offsets.collect());
-                out.step(context, id, step);
+                out.step(ctx, id, step);
             }
             Request::EndTxn(end) => {
                 let decision = decision(end.result);
                 if let Some(open) = self.open.get_mut(&(end.producer_id, end.producer_epoch))
                     && open.ending.is_none_or(|(requested, _)| requested != decision)
                 {
-                    open.ending = Some((decision, context.at));
+                    open.ending = Some((decision, ctx.at));
                     let step = TransactionStep::EndInvoked(open.number, decision);
-                    out.step(context, &end.transactional_id, step);
+                    out.step(ctx, &end.transactional_id, step);
                 }
             }
             _ => {}
@@ -86,7 +86,7 @@ impl Transactions {
 
     pub fn returned(
         &mut self,
-        context: &Context<'_>,
+        ctx: &Context<'_>,
         (sent, request): (At, &Request),
         response: &Response,
         out: &mut Output,
@@ -95,7 +95,7 @@ impl Transactions {
             (Request::InitProducerId(init), Response::InitProducerId(body)) if body.error.is_ok() => {
                 if let Some(id) = &init.transactional_id {
                     let step = TransactionStep::Initialized(body.producer_id, body.producer_epoch);
-                    out.step(context, id, step);
+                    out.step(ctx, id, step);
                 }
             }
             // Clients retry retriable errors without telling the application.
@@ -109,7 +109,7 @@ impl Transactions {
                     return;
                 };
                 let step = TransactionStep::Ended(open.number, decision, body.error);
-                out.step(context, &end.transactional_id, step);
+                out.step(ctx, &end.transactional_id, step);
                 if body.error.is_ok() {
                     self.open.remove(&producer);
                 }

@@ -47,27 +47,27 @@ pub(crate) fn group_of(event: &Event) -> Option<&GroupId> {
 impl Model {
     /// Records a group event for witnesses. Returns the coordinator term of `context.node`, if that node coordinates
     /// the group.
-    pub(crate) fn observe_group_event(&mut self, context: &Context<'_>, index: usize, event: &Event) -> Option<Term> {
-        if let Some((what, partitions, text)) = self.describe(context, &self.groups.list[index], event) {
-            self.note(context, index, what, partitions, text);
+    pub(crate) fn observe_group_event(&mut self, ctx: &Context<'_>, index: usize, event: &Event) -> Option<Term> {
+        if let Some((what, partitions, text)) = self.describe(ctx, &self.groups.list[index], event) {
+            self.note(ctx, index, what, partitions, text);
         }
-        self.note_group_damage(context, index, event);
-        self.enter_term(context, index)
+        self.note_group_damage(ctx, index, event);
+        self.enter_term(ctx, index)
     }
 
     /// Returns the coordinator term of `context.node`, if that node coordinates the group, and makes it the group's
     /// current term if it is the newest.
-    pub(super) fn enter_term(&mut self, context: &Context<'_>, index: usize) -> Option<Term> {
+    pub(super) fn enter_term(&mut self, ctx: &Context<'_>, index: usize) -> Option<Term> {
         let group = &mut self.groups.list[index];
-        let term = self.groups.coordinators.term(context, group.log)?;
+        let term = self.groups.coordinators.term(ctx, group.log)?;
         let is_newest = group.members.enter(term);
         Some(Term { is_newest, ..term })
     }
 
-    fn note_group_damage(&mut self, context: &Context<'_>, index: usize, event: &Event) {
-        let (node, now) = (context.node, context.at.time);
+    fn note_group_damage(&mut self, ctx: &Context<'_>, index: usize, event: &Event) {
+        let (node, now) = (ctx.node, ctx.at.time);
         if let Event::PositionReset(payload) = event {
-            self.move_forward(context, index, payload);
+            self.move_forward(ctx, index, payload);
         }
         match event {
             Event::PositionReset(payload)
@@ -77,7 +77,7 @@ impl Model {
                 ) =>
             {
                 self.move_back(
-                    context,
+                    ctx,
                     index,
                     (payload.partition, payload.to),
                     (Clause::PositionReset, Harm::Displaced),
@@ -87,7 +87,7 @@ impl Model {
                 for &id in &payload.partitions {
                     let group = &self.groups.list[index];
                     let is_kept = self.namesakes(id).skip(1).any(|other| {
-                        group.owners.has_owned(context.nodes, node, other, context.at)
+                        group.owners.has_owned(ctx.nodes, node, other, ctx.at)
                             || group.members.was_assigned(&payload.member, payload.epoch, other)
                     });
                     let extent = Harm::KeptByName.since(now).node(node);
@@ -116,11 +116,11 @@ impl Model {
     }
 
     /// A committed offset expired or was deleted, so the group may start over.
-    pub(crate) fn offset_removed(&mut self, context: &Context<'_>, group: &GroupId, partition: TopicPartition) {
+    pub(crate) fn offset_removed(&mut self, ctx: &Context<'_>, group: &GroupId, partition: TopicPartition) {
         let index = self.groups.index(group);
-        self.groups.list[index].offsets.removals.insert(partition, context.at);
+        self.groups.list[index].offsets.removals.insert(partition, ctx.at);
         self.move_back(
-            context,
+            ctx,
             index,
             (partition, Offset::ZERO),
             (Clause::OffsetExpired, Harm::Displaced),
@@ -154,7 +154,7 @@ impl Model {
 
     /// Handles an offset reset by the operator that a coordinator has accepted.
     #[cold]
-    pub(crate) fn offset_reset(&mut self, context: &Context<'_>, event: &OffsetCommitted, previous: Option<Offset>) {
+    pub(crate) fn offset_reset(&mut self, ctx: &Context<'_>, event: &OffsetCommitted, previous: Option<Offset>) {
         let OffsetCommitted {
             partition, offset: to, ..
         } = *event;
@@ -163,14 +163,14 @@ impl Model {
         let group = &mut self.groups.list[index];
         let from = previous.unwrap_or(Offset::ZERO);
         group.offsets.resets.push(OperatorReset {
-            at: context.at,
+            at: ctx.at,
             partition,
             from,
             to,
         });
         group.work.reset(log, partition, from, to);
         let extent = Harm::Displaced
-            .during(context.at.time, context.at.time)
+            .during(ctx.at.time, ctx.at.time)
             .group(index)
             .over(to..from);
         self.partition(partition).record_damage(Clause::PositionReset, extent);
@@ -178,7 +178,7 @@ impl Model {
 
     /// Records the offsets that a position reset skips, either because they were deleted or because of
     /// `auto.offset.reset`.
-    fn move_forward(&mut self, context: &Context<'_>, index: usize, event: &PositionReset) {
+    fn move_forward(&mut self, ctx: &Context<'_>, index: usize, event: &PositionReset) {
         let is_automatic = matches!(event.cause, ResetCause::NoPosition | ResetCause::OutOfRange);
         let Some(log) = self.index_of(event.partition) else {
             return;
@@ -188,10 +188,10 @@ impl Model {
         }
         let committed = self.groups.list[index].position(event.partition);
         let from = event.from.or(committed).unwrap_or_default();
-        let consumer = self.wire.clients.consumer(context.node);
+        let consumer = self.wire.clients.consumer(ctx.node);
         let skips_ahead =
             consumer.is_some_and(|consumer| reset_policy(&consumer.config, event.cause) != AutoOffsetReset::Earliest);
-        let extent = Harm::PassedOver.during(context.at.time, context.at.time).group(index);
+        let extent = Harm::PassedOver.during(ctx.at.time, ctx.at.time).group(index);
         let log = &mut self.partitions[log];
         let start = log.deleted_below;
         log.record_damage(
@@ -206,7 +206,7 @@ impl Model {
     /// Records that a group may receive again the records from `to` on that it has already consumed.
     fn move_back(
         &mut self,
-        context: &Context<'_>,
+        ctx: &Context<'_>,
         index: usize,
         (id, to): (TopicPartition, Offset),
         (clause, harm): (Clause, Harm),
@@ -219,12 +219,12 @@ impl Model {
         let Some(partition) = self.index_of(id).map(|partition| &mut self.partitions[partition]) else {
             return;
         };
-        let (now, end) = (context.at.time, reach.unwrap_or(partition.committed_log.ever_end));
+        let (now, end) = (ctx.at.time, reach.unwrap_or(partition.committed_log.ever_end));
         partition.record_damage(clause, harm.during(now, now).group(index).over(to..end));
     }
 
-    pub(crate) fn apply_group_event(&mut self, context: &Context<'_>, index: usize, term: Option<Term>, event: &Event) {
-        let (at, is_newest) = (context.at, term.is_some_and(|term| term.is_newest));
+    pub(crate) fn apply_group_event(&mut self, ctx: &Context<'_>, index: usize, term: Option<Term>, event: &Event) {
+        let (at, is_newest) = (ctx.at, term.is_some_and(|term| term.is_newest));
         if let Event::TxnOffsetApplied(payload) = event {
             let commit = OffsetCommit {
                 stored_at: self.index_of(payload.at.0).map(|log| (log as u32, payload.at.1)),
@@ -235,14 +235,14 @@ impl Model {
         // A member keeps a recreated partition by name, even in a generation that has no assignment yet.
         let is_kept = |id: &TopicPartition| {
             self.find(*id)
-                .is_some_and(|partition| partition.is_damaged(Harm::KeptByName.ongoing().node(context.node)))
+                .is_some_and(|partition| partition.is_damaged(Harm::KeptByName.ongoing().node(ctx.node)))
         };
         let is_by_name = matches!(event, Event::PartitionsAssigned(payload) if payload.partitions.iter().all(is_kept));
         let group = &mut self.groups.list[index];
         let mut release = |partitions: &[TopicPartition]| {
             for partition in partitions {
                 group.work.owner_changed(*partition);
-                group.owners.released(at, context.node, *partition);
+                group.owners.released(at, ctx.node, *partition);
             }
         };
         match event {
@@ -250,13 +250,13 @@ impl Model {
             Event::PartitionsLost(payload) => release(&payload.partitions),
             Event::PartitionsAssigned(payload) => {
                 release(&payload.partitions);
-                group.owners.assigned(context, payload);
+                group.owners.assigned(ctx, payload);
                 if !is_by_name {
                     group.members.received = group.members.received.max((payload.epoch, at));
                 }
-                self.groups.of_node.insert(context.node, index);
+                self.groups.of_node.insert(ctx.node, index);
             }
-            Event::PositionReset(payload) if group.owns(context.nodes, context.node, payload.partition) => {
+            Event::PositionReset(payload) if group.owns(ctx.nodes, ctx.node, payload.partition) => {
                 group
                     .work
                     .moved(payload.partition, payload.to, payload.cause != ResetCause::Committed);
@@ -287,7 +287,7 @@ impl Model {
                 if let Some(node) = group
                     .owners
                     .node_of(&payload.member)
-                    .filter(|node| context.nodes.is_up(*node))
+                    .filter(|node| ctx.nodes.is_up(*node))
                     && let Some(workers) = self.groups.workers.of(node)
                 {
                     group.utilization.evicted(node, poll_limit(&workers.consumer).0, at);
@@ -315,7 +315,7 @@ impl Model {
         }
     }
 
-    pub(crate) fn process_ended(&mut self, context: &Context<'_>, index: usize, ended: &ProcessEnded) {
+    pub(crate) fn process_ended(&mut self, ctx: &Context<'_>, index: usize, ended: &ProcessEnded) {
         let ProcessEnded { processing, outcome } = ended;
         let log = self.index_of(processing.partition).map(|log| &self.partitions[log]);
         if let Some(log) = log.filter(|_| processing.uid.is_some_and(|uid| self.sends.has_forgotten(uid))) {
@@ -329,10 +329,10 @@ impl Model {
             ProcessOutcome::DeadLettered(_) => totals.dead_lettered += 1,
             ProcessOutcome::Skipped => totals.skipped += 1,
         }
-        let flags = group.work.ended((context.at, context.node), log, processing, *outcome);
-        group.utilization.ended(context.node, context.at.time, flags.is_some());
+        let flags = group.work.ended((ctx.at, ctx.node), log, processing, *outcome);
+        group.utilization.ended(ctx.node, ctx.at.time, flags.is_some());
         if flags.is_some_and(|flags| !flags.has(Flags::REPROCESSED)) {
-            group.utilization.advanced = context.at.time;
+            group.utilization.advanced = ctx.at.time;
         }
         if let Some((uid, flags)) = processing.uid.zip(flags) {
             self.groups.copies.finished(index, uid, flags);
@@ -359,42 +359,38 @@ impl Model {
         }
     }
 
-    pub(crate) fn commit_ended(&mut self, context: &Context<'_>, index: usize, commit: &CommitEnded) {
+    pub(crate) fn commit_ended(&mut self, ctx: &Context<'_>, index: usize, commit: &CommitEnded) {
         if commit.error.is_ok() {
             for &(partition, offset) in &commit.offsets {
                 let group = &mut self.groups.list[index];
                 if let Some(progress) = group.work.partitions.get_mut(&partition)
-                    && !group.offsets.was_reset_after(context.node, partition, offset)
+                    && !group.offsets.was_reset_after(ctx.node, partition, offset)
                 {
                     progress.acked = (progress.acked.0.max(offset), offset);
                 }
             }
             return;
         }
-        self.groups.list[index].offsets.failed_in = Some(context.at.step);
+        self.groups.list[index].offsets.failed_in = Some(ctx.at.step);
         let describe = |(partition, offset): &(_, _)| format!("offset {offset} of {}", self.label(*partition));
         let offsets = commit.offsets.iter().map(describe).collect::<Vec<_>>().join(", ");
         let text = format!(
             "{} failed to commit {offsets}: {}",
-            context.name(),
+            ctx.name(),
             error_text(commit.error)
         );
         let partitions: Vec<TopicPartition> = commit.offsets.iter().map(|(partition, _)| *partition).collect();
-        self.note(context, index, GroupEvent::CommitFailed, &partitions, text);
+        self.note(ctx, index, GroupEvent::CommitFailed, &partitions, text);
     }
 
-    pub(crate) fn member_seeked(&mut self, context: &Context<'_>, &SeekInvoked { partition, to }: &SeekInvoked) {
-        let Some(&index) = self.groups.of_node.get(&context.node) else {
+    pub(crate) fn member_seeked(&mut self, ctx: &Context<'_>, &SeekInvoked { partition, to }: &SeekInvoked) {
+        let Some(&index) = self.groups.of_node.get(&ctx.node) else {
             return;
         };
-        self.move_back(context, index, (partition, to), (Clause::Seek, Harm::Rewound));
+        self.move_back(ctx, index, (partition, to), (Clause::Seek, Harm::Rewound));
         self.groups.list[index].work.moved(partition, to, true);
-        let text = format!(
-            "{} called seek to offset {to} of {}",
-            context.name(),
-            self.label(partition)
-        );
-        self.note(context, index, GroupEvent::Seeked, &[partition], text);
+        let text = format!("{} called seek to offset {to} of {}", ctx.name(), self.label(partition));
+        self.note(ctx, index, GroupEvent::Seeked, &[partition], text);
     }
 
     pub(crate) fn consumer_opened(&mut self, node: NodeId, config: &ConsumerConfig) {
@@ -407,45 +403,45 @@ impl Model {
 
     /// Notes that the producer on `context.node` aborted a transaction, which discards the work of the consumers in its
     /// program.
-    pub(crate) fn member_aborted(&mut self, context: &Context<'_>) {
+    pub(crate) fn member_aborted(&mut self, ctx: &Context<'_>) {
         let members = self.groups.of_node.iter().map(|(node, group)| (*node, *group));
-        let members = members.filter(|(node, _)| self.groups.workers.is_one_program(*node, context.node));
+        let members = members.filter(|(node, _)| self.groups.workers.is_one_program(*node, ctx.node));
         for (node, index) in members.collect::<Vec<_>>() {
             let noted = NoteKind::GroupEvent {
                 what: GroupEvent::Aborted,
                 partitions: Vec::new(),
-                text: format!("{} gave up its transaction", context.name()),
+                text: format!("{} gave up its transaction", ctx.name()),
             };
-            self.groups.list[index].notes.add(context.at, node, noted);
+            self.groups.list[index].notes.add(ctx.at, node, noted);
         }
     }
 
     /// Handles the end of the process on `context.node`.
-    pub(crate) fn member_stopped(&mut self, context: &Context<'_>, event: &Environment) {
-        let Some(&index) = self.groups.of_node.get(&context.node) else {
+    pub(crate) fn member_stopped(&mut self, ctx: &Context<'_>, event: &Environment) {
+        let Some(&index) = self.groups.of_node.get(&ctx.node) else {
             return;
         };
-        self.groups.list[index].utilization.stopped(context.node);
+        self.groups.list[index].utilization.stopped(ctx.node);
         self.note(
-            context,
+            ctx,
             index,
             GroupEvent::Died,
             &[],
             match event {
-                Environment::Killed => format!("{} was killed", context.name()),
-                _ => format!("the process of {} ended", context.name()),
+                Environment::Killed => format!("{} was killed", ctx.name()),
+                _ => format!("the process of {} ended", ctx.name()),
             },
         );
     }
 }
 
 impl Groups {
-    pub fn process_begun(&mut self, context: &Context<'_>, index: usize, processing: &Processing) {
+    pub fn process_begun(&mut self, ctx: &Context<'_>, index: usize, processing: &Processing) {
         let group = &mut self.list[index];
         group
             .utilization
-            .begun(context.node, processing.partition, processing.attempt, context.at.time);
-        group.work.begun(context.node, processing);
+            .begun(ctx.node, processing.partition, processing.attempt, ctx.at.time);
+        group.work.begun(ctx.node, processing);
     }
 
     /// Records that a poll returned `records`, all from one partition.

@@ -44,14 +44,14 @@ impl Commit {
 
 impl Model {
     /// Starts a commit by group `index` from its first event, traced by `context.node`.
-    pub(crate) fn begin_commit(&mut self, context: &Context<'_>, index: usize, event: &OffsetCommitted) -> Commit {
-        let (log, term) = (self.partition_index(event.at.0), self.enter_term(context, index));
+    pub(crate) fn begin_commit(&mut self, ctx: &Context<'_>, index: usize, event: &OffsetCommitted) -> Commit {
+        let (log, term) = (self.partition_index(event.at.0), self.enter_term(ctx, index));
         let group = &mut self.groups.list[index];
-        group.changed = context.at.time;
+        group.changed = ctx.at.time;
         let member = event.member.as_ref().and_then(|id| group.members.get(id));
         Commit {
-            step: context.at.step,
-            coordinator: context.node,
+            step: ctx.at.step,
+            coordinator: ctx.node,
             committer: (event.group.clone(), event.member.clone(), event.epoch),
             group: index,
             term,
@@ -63,9 +63,9 @@ impl Model {
 
     /// Notes the offset of one partition, before the rules see it.
     #[inline]
-    pub(crate) fn observe_commit(&mut self, context: &Context<'_>, commit: &Commit, event: &OffsetCommitted) {
+    pub(crate) fn observe_commit(&mut self, ctx: &Context<'_>, commit: &Commit, event: &OffsetCommitted) {
         let stored_at = (commit.log, event.at.1);
-        self.commit_appended(context, &event.group, (event.partition, event.offset), stored_at, true);
+        self.commit_appended(ctx, &event.group, (event.partition, event.offset), stored_at, true);
         if self.groups.is_reset(event) {
             self.start_before_reset(commit.group, event.partition);
         }
@@ -73,14 +73,14 @@ impl Model {
 
     /// Stores one partition's offset as the group's committed offset.
     #[inline]
-    pub(crate) fn apply_commit(&mut self, context: &Context<'_>, commit: &Commit, event: &OffsetCommitted) {
+    pub(crate) fn apply_commit(&mut self, ctx: &Context<'_>, commit: &Commit, event: &OffsetCommitted) {
         if self.groups.is_reset(event) {
-            self.offset_reset(context, event, self.groups.list[commit.group].position(event.partition));
+            self.offset_reset(ctx, event, self.groups.list[commit.group].position(event.partition));
         }
         let stored = OffsetCommit {
             stored_at: Some((commit.log as u32, event.at.1)),
             inherited: self.groups.list[commit.group].inherited(self, event),
-            ..OffsetCommit::new(context.at, commit.term, Some(event.offset))
+            ..OffsetCommit::new(ctx.at, commit.term, Some(event.offset))
         };
         self.store_offset(commit.group, event.partition, stored);
     }

@@ -51,42 +51,35 @@ impl Coordinators {
     }
 
     /// The term of `context.node`, if it has loaded the partition.
-    pub fn term(&self, context: &Context<'_>, partition: PartitionIndex) -> Option<Term> {
-        let running = self.running(context, partition).filter(|running| running.is_loaded)?;
+    pub fn term(&self, ctx: &Context<'_>, partition: PartitionIndex) -> Option<Term> {
+        let running = self.running(ctx, partition).filter(|running| running.is_loaded)?;
         Some(Term {
             number: running.number,
-            node: context.node,
+            node: ctx.node,
             leader_epoch: running.leader_epoch,
             is_newest: self.newest.get(&partition) <= Some(&running.leader_epoch),
         })
     }
 
     /// Whether `context.node` is loading the partition.
-    pub fn is_loading(&self, context: &Context<'_>, partition: PartitionIndex) -> bool {
-        self.running(context, partition)
-            .is_some_and(|running| !running.is_loaded)
+    pub fn is_loading(&self, ctx: &Context<'_>, partition: PartitionIndex) -> bool {
+        self.running(ctx, partition).is_some_and(|running| !running.is_loaded)
     }
 
-    fn running(&self, context: &Context<'_>, partition: PartitionIndex) -> Option<&Running> {
-        let running = self.running.get(&(context.node, partition))?;
-        (running.incarnation == context.nodes.incarnation(context.node)).then_some(running)
+    fn running(&self, ctx: &Context<'_>, partition: PartitionIndex) -> Option<&Running> {
+        let running = self.running.get(&(ctx.node, partition))?;
+        (running.incarnation == ctx.nodes.incarnation(ctx.node)).then_some(running)
     }
 
     /// Records that `context.node` started loading a partition or, if `is_loaded`, finished.
-    pub fn load(
-        &mut self,
-        context: &Context<'_>,
-        partition: PartitionIndex,
-        leader_epoch: LeaderEpoch,
-        is_loaded: bool,
-    ) {
-        let started = self.running(context, partition);
+    pub fn load(&mut self, ctx: &Context<'_>, partition: PartitionIndex, leader_epoch: LeaderEpoch, is_loaded: bool) {
+        let started = self.running(ctx, partition);
         let started = started.filter(|running| is_loaded && running.leader_epoch == leader_epoch);
         let number = started.map_or(self.terms + 1, |running| running.number);
         self.terms = self.terms.max(number);
-        let incarnation = context.nodes.incarnation(context.node);
+        let incarnation = ctx.nodes.incarnation(ctx.node);
         self.running.insert(
-            (context.node, partition),
+            (ctx.node, partition),
             Running {
                 number,
                 leader_epoch,

@@ -294,7 +294,7 @@ impl Group {
 
     /// Reports a violation by the group. `did` returns the rest of a sentence that starts with the group's name.
     #[cold]
-    pub fn violation(&self, context: &mut Context<'_>, check: Check, category: &str, did: impl FnOnce() -> String) {
-        context.violation(check, category, &self.notes, || format!("group {} {}", self.id, did()));
+    pub fn violation(&self, ctx: &mut Context<'_>, check: Check, category: &str, did: impl FnOnce() -> String) {
+        ctx.violation(check, category, &self.notes, || format!("group {} {}", self.id, did()));
     }
 }

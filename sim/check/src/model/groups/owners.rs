@@ -132,10 +132,10 @@ impl Owners {
         }
     }
 
-    pub(in crate::model) fn assigned(&mut self, context: &Context<'_>, event: &PartitionsAssigned) {
-        let (node, incarnation) = (context.node, context.nodes.incarnation(context.node));
+    pub(in crate::model) fn assigned(&mut self, ctx: &Context<'_>, event: &PartitionsAssigned) {
+        let (node, incarnation) = (ctx.node, ctx.nodes.incarnation(ctx.node));
         self.nodes.insert(event.member.clone(), (node, Some(incarnation)));
-        self.began.get_or_insert(context.at);
+        self.began.get_or_insert(ctx.at);
         for partition in &event.partitions {
             self.newest.insert(*partition, node);
             let owners = self.owners.entry(*partition).or_default();
@@ -143,9 +143,9 @@ impl Owners {
                 owner.node == node || !context.nodes.is_incarnation_up(owner.node, owner.incarnation)
             };
             for owner in owners.extract_if(.., is_gone) {
-                self.former.push((*partition, owner, context.at.time));
+                self.former.push((*partition, owner, ctx.at.time));
             }
-            let (member, since) = (event.member.clone(), context.at);
+            let (member, since) = (event.member.clone(), ctx.at);
             owners.push(Owner {
                 node,
                 member,

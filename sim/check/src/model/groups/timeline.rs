@@ -13,7 +13,7 @@ impl Model {
     /// group.
     pub(super) fn note(
         &mut self,
-        context: &Context<'_>,
+        ctx: &Context<'_>,
         group: usize,
         what: GroupEvent,
         partitions: &[TopicPartition],
@@ -21,7 +21,7 @@ impl Model {
     ) {
         let partitions = partitions.to_vec();
         let noted = NoteKind::GroupEvent { what, partitions, text };
-        self.groups.list[group].notes.add(context.at, context.node, noted);
+        self.groups.list[group].notes.add(ctx.at, ctx.node, noted);
     }
 
     /// Formats at most eight partition names, as in `orders/0, orders/1`.
@@ -41,12 +41,12 @@ impl Model {
     /// The kind, partitions and text of the witness note for an event. `None` if witnesses omit the event.
     pub(super) fn describe<'a>(
         &self,
-        context: &Context<'_>,
+        ctx: &Context<'_>,
         group: &Group,
         event: &'a Event,
     ) -> Option<(GroupEvent, &'a [TopicPartition], String)> {
-        let (id, node, one) = (&group.id, context.name(), core::slice::from_ref);
-        let name = |member| group.owners.name(context.nodes, member);
+        let (id, node, one) = (&group.id, ctx.name(), core::slice::from_ref);
+        let name = |member| group.owners.name(ctx.nodes, member);
         Some(match event {
             Event::CoordinatorLoaded(event) => {
                 let text = format!(

@@ -18,7 +18,7 @@ use crate::model::{Context, Harm, Model};
 use crate::verdict::{Classification, Weakness};
 
 impl Model {
-    pub fn apply_share_change(&mut self, context: &Context<'_>, event: &SharePartitionChanged) {
+    pub fn apply_share_change(&mut self, ctx: &Context<'_>, event: &SharePartitionChanged) {
         let share = self.share_partition(&event.group, event.partition);
         match &event.change {
             SharePartitionChange::Loaded {
@@ -34,33 +34,33 @@ impl Model {
                         InFlight {
                             state,
                             count,
-                            changed: context.at,
+                            changed: ctx.at,
                             ..InFlight::UNDELIVERED
                         },
                     )
                 });
                 let leader = Leader {
-                    incarnation: context.nodes.incarnation(context.node),
-                    loaded: context.at,
+                    incarnation: ctx.nodes.incarnation(ctx.node),
+                    loaded: ctx.at,
                     epoch: *leader_epoch,
                     start: *start_offset,
                     records: records.collect(),
                 };
-                share.leaders.insert(context.node, leader);
-                share.first_fetched.get_or_insert(context.at.time);
+                share.leaders.insert(ctx.node, leader);
+                share.first_fetched.get_or_insert(ctx.at.time);
                 share.highest_start = share.highest_start.max(*start_offset);
-                share.resets.extend(was_reset.then_some((context.at, *start_offset)));
+                share.resets.extend(was_reset.then_some((ctx.at, *start_offset)));
             }
             SharePartitionChange::Unloaded => {
                 // The unloaded leader's pending writes and dead letters still complete, and advance its start offset
                 // without an event.
-                if let Some(leader) = share.leaders.remove(&context.node) {
+                if let Some(leader) = share.leaders.remove(&ctx.node) {
                     share.highest_start = share.highest_start.max(leader.first_open());
                 }
             }
             SharePartitionChange::StartMoved { to } => {
                 share.highest_start = share.highest_start.max(*to);
-                let Some(leader) = share.leaders.get_mut(&context.node) else {
+                let Some(leader) = share.leaders.get_mut(&ctx.node) else {
                     return;
                 };
                 // A record that is archived at its delivery limit stays archived even if the state write fails.
@@ -70,16 +70,16 @@ impl Model {
                         && let Some(record) = share.records.get_mut(offset.0 as usize)
                         && record.ending.is_none()
                     {
-                        record.settle(context.at, passed.state, passed.count);
+                        record.settle(ctx.at, passed.state, passed.count);
                     }
                 }
                 leader.move_start(*to);
             }
-            SharePartitionChange::Records(change) => self.change_records(context, event, change),
+            SharePartitionChange::Records(change) => self.change_records(ctx, event, change),
         }
     }
 
-    fn change_records(&mut self, context: &Context<'_>, event: &SharePartitionChanged, change: &RecordsChanged) {
+    fn change_records(&mut self, ctx: &Context<'_>, event: &SharePartitionChanged, change: &RecordsChanged) {
         let action = Action::Changed {
             cause: change.cause,
             state: change.state,
@@ -90,11 +90,11 @@ impl Model {
                 .and_then(|member| self.shares.node_of(&event.group, member)),
         };
         let share = self.share_partition(&event.group, event.partition);
-        if let Some(leader) = share.leaders.get_mut(&context.node) {
-            leader.change(context.at, change);
+        if let Some(leader) = share.leaders.get_mut(&ctx.node) {
+            leader.change(ctx.at, change);
         }
         for offset in offsets(change.first_offset, change.last_offset) {
-            share.record_mut(offset).add(context.at, context.node, action);
+            share.record_mut(offset).add(ctx.at, ctx.node, action);
         }
     }
 
@@ -184,13 +184,13 @@ impl Model {
             return;
         };
         let is_late = write.state.state_epoch.0 <= share.first_assignment.0;
-        let classification = match self.after_share_group_loss(&write.group, initialized) {
+        let class = match self.after_share_group_loss(&write.group, initialized) {
             Classification::Violation if is_late => Weakness::LateShareInitialization.into(),
-            classification => classification,
+            class => class,
         };
         self.share_partition(&write.group, write.partition)
             .reinitializations
-            .push((at.time, classification));
+            .push((at.time, class));
     }
 
     pub fn store_share_state(&mut self, at: At, write: ShareStateWritten) {
@@ -234,8 +234,8 @@ impl Model {
         self.shares.logs.entry(write.at.0).or_default().committed.push(write);
     }
 
-    pub fn apply_share_step(&mut self, context: &Context<'_>, event: &ShareEvent) {
-        let Context { at, node, .. } = *context;
+    pub fn apply_share_step(&mut self, ctx: &Context<'_>, event: &ShareEvent) {
+        let Context { at, node, .. } = *ctx;
         let group = self.shares.groups.entry(event.group.clone()).or_default();
         match &event.step {
             ShareStep::Opened(_) => {

@@ -24,7 +24,7 @@ pub(crate) struct DeadLetter {
 impl Model {
     /// Applies a leader's append, and returns the dead letters in it. A batch that refers to no known record is left to
     /// the rules that detect records which no producer sent.
-    pub fn apply_dead_letters(&mut self, context: &Context<'_>, event: &Appended) -> Vec<DeadLetter> {
+    pub fn apply_dead_letters(&mut self, ctx: &Context<'_>, event: &Appended) -> Vec<DeadLetter> {
         let index = self.partition_index(event.partition);
         let topic = self.partitions[index].topic.map(|topic| &self.topics[topic].name);
         if !topic.is_some_and(|name| self.shares.dead_letter_topics.contains(name)) {
@@ -44,11 +44,7 @@ impl Model {
                 .steps
                 .iter()
                 .any(|step| matches!(step.action, Action::DeadLettered(..)));
-            record.add(
-                context.at,
-                context.node,
-                Action::DeadLettered(index, epoch, base.plus(nth)),
-            );
+            record.add(ctx.at, ctx.node, Action::DeadLettered(index, epoch, base.plus(nth)));
             self.groups.totals.dead_lettered += u64::from(is_first);
         }
         letters

@@ -235,7 +235,7 @@ impl SharePartition {
     /// Classifies a finding that a reinitialization from `since` on would explain.
     pub fn after_reinitialization(&self, since: SimTime) -> Classification {
         let reinitializations = self.reinitializations.iter().filter(|(time, _)| *time >= since);
-        Classification::any(reinitializations.map(|(_, classification)| classification.clone()))
+        Classification::any(reinitializations.map(|(_, class)| class.clone()))
     }
 
     /// Classifies the group's lack of progress in this partition: a violation, unless a known cause blocks the group
@@ -288,38 +288,31 @@ impl SharePartition {
     #[cold]
     pub fn violation(
         &self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         offset: Offset,
         (check, category): (Check, &str),
         text: impl FnOnce() -> String,
     ) {
-        self.report(
-            context,
-            model,
-            offset,
-            (check, category),
-            Classification::Violation,
-            text,
-        );
+        self.report(ctx, model, offset, (check, category), Classification::Violation, text);
     }
 
     /// Like `violation`, but with any classification.
     #[cold]
     pub fn report(
         &self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         model: &Model,
         offset: Offset,
         (check, category): (Check, &str),
-        classification: Classification,
+        class: Classification,
         text: impl FnOnce() -> String,
     ) {
         let log = self.log(model);
         let uid = self.committed(model, offset).and_then(|record| record.uid);
         let count = Count::record(uid.filter(|_| check.unit() == Unit::Records));
-        let Context { at, nodes, .. } = *context;
-        context.counted_finding(check, classification, category, &Notes::default(), count, || {
+        let Context { at, nodes, .. } = *ctx;
+        ctx.counted_finding(check, class, category, &Notes::default(), count, || {
             let lines = self.record(offset).map(|record| record.lines(nodes, offset, at));
             Evidence::from(format!("{} in share group {}: {}", log.label, self.group, text()))
                 .and(lines.unwrap_or_default())

@@ -97,7 +97,7 @@ impl Model {
         applied.copied().unwrap_or_default()
     }
 
-    pub fn configure_share_group(&mut self, context: &Context<'_>, event: &GroupOverridesChanged) {
+    pub fn configure_share_group(&mut self, ctx: &Context<'_>, event: &GroupOverridesChanged) {
         let configured = self.shares.configured.entry(event.group.clone()).or_default();
         if event.offset < configured.offset {
             return;
@@ -107,7 +107,7 @@ impl Model {
             configured.applied.clear();
         }
         configured.offset = event.offset;
-        configured.applied.entry(context.node).or_insert(context.at.time);
+        configured.applied.entry(ctx.node).or_insert(ctx.at.time);
         let topic = self.share_settings(&event.group).dead_letter_topic.map(str::to_owned);
         self.shares.dead_letter_topics.extend(topic);
     }

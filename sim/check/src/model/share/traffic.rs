@@ -22,43 +22,41 @@ impl Shares {
 }
 
 impl Model {
-    pub fn share_request_sent(&mut self, context: &Context<'_>, request: &Request) {
+    pub fn share_request_sent(&mut self, ctx: &Context<'_>, request: &Request) {
         match request {
             Request::ShareGroupHeartbeat(body) => {
-                let member = self.share_member(context, &body.group, &body.member);
+                let member = self.share_member(ctx, &body.group, &body.member);
                 member.is_joined = body.member_epoch.0 >= 0;
-                member.heartbeat_sent = context.at.time;
+                member.heartbeat_sent = ctx.at.time;
                 if body.member_epoch.0 <= 0 || body.subscribed_topics.is_some() {
-                    member.changed = context.at.time;
+                    member.changed = ctx.at.time;
                 }
                 if let Some(topics) = body.subscribed_topics.as_ref().filter(|_| member.is_joined) {
                     member.topics.clone_from(topics);
                 }
             }
             Request::AlterShareGroupOffsets(body) => {
-                self.shares.groups.entry(body.group.clone()).or_default().altered = Some(context.at);
+                self.shares.groups.entry(body.group.clone()).or_default().altered = Some(ctx.at);
             }
             _ => {}
         }
         let Some(request) = SessionRequest::of(request) else {
             return;
         };
-        self.share_member(context, request.group, request.member);
+        self.share_member(ctx, request.group, request.member);
         let group = self.shares.groups.entry(request.group.clone()).or_default();
         for (partition, batches) in request.partitions {
             let Some(share) = group.partitions.get_mut(partition) else {
                 continue;
             };
             for (offset, kind) in share.acknowledged(batches) {
-                share
-                    .record_mut(offset)
-                    .add(context.at, context.node, Action::Requested(kind));
-                group.progress = Some(context.at);
+                share.record_mut(offset).add(ctx.at, ctx.node, Action::Requested(kind));
+                group.progress = Some(ctx.at);
             }
         }
     }
 
-    pub fn share_response_sent(&mut self, context: &Context<'_>, exchange: ShareExchange<'_>) {
+    pub fn share_response_sent(&mut self, ctx: &Context<'_>, exchange: ShareExchange<'_>) {
         let Some(request) = SessionRequest::of(exchange.request) else {
             return;
         };
@@ -68,11 +66,11 @@ impl Model {
                 continue;
             };
             let confirmation = Confirmation {
-                at: context.at,
+                at: ctx.at,
                 sent: exchange.sent,
-                client: context.node,
+                client: ctx.node,
                 leader: exchange.link.server,
-                leader_epoch: share.epoch_of(self, context.nodes, exchange.link.server),
+                leader_epoch: share.epoch_of(self, ctx.nodes, exchange.link.server),
             };
             let share = self.share_partition(request.group, *partition);
             for (offset, kind) in share.acknowledged(batches) {
@@ -82,16 +80,16 @@ impl Model {
                 }
                 // A rejected record may still wait for its dead letter.
                 if kind == AcknowledgeType::Accept {
-                    record.ending.get_or_insert((context.at, Ending::Accepted));
+                    record.ending.get_or_insert((ctx.at, Ending::Accepted));
                 }
             }
         }
     }
 
-    pub fn share_response_received(&mut self, context: &Context<'_>, exchange: ShareExchange<'_>) {
+    pub fn share_response_received(&mut self, ctx: &Context<'_>, exchange: ShareExchange<'_>) {
         match (exchange.request, exchange.response) {
             (Request::ShareGroupHeartbeat(request), Response::ShareGroupHeartbeat(response)) => {
-                let member = self.share_member(context, &request.group, &request.member);
+                let member = self.share_member(ctx, &request.group, &request.member);
                 if let Some(assignment) = &response.assignment {
                     member.assigned.clone_from(assignment);
                     member.lost_assignment.clear();
@@ -102,14 +100,14 @@ impl Model {
             }
             (Request::ShareFetch(request), Response::ShareFetch(response)) => {
                 for result in response.partitions.iter().filter(|result| result.error.is_ok()) {
-                    self.share_records_received(context, &request.group, result);
+                    self.share_records_received(ctx, &request.group, result);
                 }
             }
             _ => {}
         }
     }
 
-    fn share_records_received(&mut self, context: &Context<'_>, group: &GroupId, result: &ShareFetchPartitionResponse) {
+    fn share_records_received(&mut self, ctx: &Context<'_>, group: &GroupId, result: &ShareFetchPartitionResponse) {
         let Some(end) = self.find(result.partition).map(|log| log.committed_log.end()) else {
             return;
         };
@@ -119,8 +117,8 @@ impl Model {
         // Until a real leader delivers a record, its start offset is only known to be at or before the log end.
         if is_start_unknown && share.stored_start().is_none() && share.records.is_empty() {
             match result.acquired.first() {
-                Some(first) => share.resets = vec![(context.at, first.first_offset)],
-                None if share.resets.is_empty() => share.resets.push((context.at, end)),
+                Some(first) => share.resets = vec![(ctx.at, first.first_offset)],
+                None if share.resets.is_empty() => share.resets.push((ctx.at, end)),
                 None => {}
             }
         }
@@ -128,25 +126,25 @@ impl Model {
             for offset in offsets(acquired.first_offset, acquired.last_offset) {
                 share
                     .record_mut(offset)
-                    .add(context.at, context.node, Action::Received(acquired.delivery_count));
+                    .add(ctx.at, ctx.node, Action::Received(acquired.delivery_count));
             }
         }
         if !result.acquired.is_empty() {
-            self.shares.groups.entry(group.clone()).or_default().progress = Some(context.at);
+            self.shares.groups.entry(group.clone()).or_default().progress = Some(ctx.at);
         }
     }
 
-    fn share_member(&mut self, context: &Context<'_>, group: &GroupId, id: &MemberId) -> &mut Member {
+    fn share_member(&mut self, ctx: &Context<'_>, group: &GroupId, id: &MemberId) -> &mut Member {
         let members = &mut self.shares.groups.entry(group.clone()).or_default().members;
         members.entry(id.clone()).or_insert_with(|| Member {
-            node: context.node,
-            incarnation: context.nodes.incarnation(context.node),
+            node: ctx.node,
+            incarnation: ctx.nodes.incarnation(ctx.node),
             topics: Vec::new(),
             assigned: Vec::new(),
             lost_assignment: Vec::new(),
-            heartbeat_sent: context.at.time,
+            heartbeat_sent: ctx.at.time,
             is_heartbeat_late: false,
-            changed: context.at.time,
+            changed: ctx.at.time,
             is_joined: false,
         })
     }

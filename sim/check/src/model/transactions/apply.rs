@@ -18,7 +18,7 @@ use crate::verdict::Clause;
 impl Model {
     /// Applies a transaction event that is not about a single batch.
     #[inline]
-    pub(crate) fn apply_transaction_event(&mut self, context: &Context<'_>, event: &Event) {
+    pub(crate) fn apply_transaction_event(&mut self, ctx: &Context<'_>, event: &Event) {
         match event {
             Event::TransactionChanged(event) => {
                 let (id, change) = (
@@ -29,28 +29,23 @@ impl Model {
                     .owners
                     .entry(event.entry.producer_id)
                     .or_insert_with(|| id.clone());
-                self.end_lost_state(context, event);
-                self.add_write(context, id, (event.coordinator_epoch, event.at), Some(change));
+                self.end_lost_state(ctx, event);
+                self.add_write(ctx, id, (event.coordinator_epoch, event.at), Some(change));
             }
             Event::TransactionalIdExpired(event) => {
-                self.add_write(
-                    context,
-                    &event.transactional_id,
-                    (event.coordinator_epoch, event.at),
-                    None,
-                );
+                self.add_write(ctx, &event.transactional_id, (event.coordinator_epoch, event.at), None);
             }
             Event::TopicCreated(event) if &*event.name.0 == TopicName::CONSUMER_OFFSETS => {
                 let writes = self.transactions.ids.values_mut().flat_map(|id| &mut id.writes);
                 let changes = writes.filter_map(|write| write.change.as_mut());
                 changes.for_each(|(entry, _)| resolve(entry, event.topic));
             }
-            Event::TransactionsLoaded(event) => self.load_transactions(context, event.partition),
-            Event::TxnOffsetCommitted(event) => self.add_offset_write(context, event),
-            Event::TxnOffsetApplied(event) => self.apply_offset(context, event),
+            Event::TransactionsLoaded(event) => self.load_transactions(ctx, event.partition),
+            Event::TxnOffsetCommitted(event) => self.add_offset_write(ctx, event),
+            Event::TxnOffsetApplied(event) => self.apply_offset(ctx, event),
             Event::OffsetExpired(OffsetExpired { group, partition })
             | Event::OffsetDeleted(OffsetDeleted { group, partition, .. }) => {
-                self.offset_removed(context, group, *partition)
+                self.offset_removed(ctx, group, *partition)
             }
             _ => {}
         }
@@ -58,7 +53,7 @@ impl Model {
 
     /// Ends the `LostTransactionState` damage once a transaction completes in an epoch that was not lost. Coordinator,
     /// producer and partitions then agree again.
-    fn end_lost_state(&mut self, context: &Context<'_>, event: &TransactionChanged) {
+    fn end_lost_state(&mut self, ctx: &Context<'_>, event: &TransactionChanged) {
         let (producer, epoch) = (event.entry.producer_id, event.entry.producer_epoch);
         if event.cause == TransactionCause::MarkersWritten
             && self
@@ -69,7 +64,7 @@ impl Model {
             && let log = self.partition(event.at.0)
             && event.coordinator_epoch >= log.newest_epoch()
         {
-            log.end_damage(Harm::LostTransactionState.ongoing().producer(producer), context.at.time);
+            log.end_damage(Harm::LostTransactionState.ongoing().producer(producer), ctx.at.time);
         }
     }
 
@@ -102,7 +97,7 @@ impl Model {
 
     fn add_write(
         &mut self,
-        context: &Context<'_>,
+        ctx: &Context<'_>,
         name: &TransactionalId,
         (coordinator_epoch, (log, offset)): (LeaderEpoch, (TopicPartition, Offset)),
         change: Option<(TransactionEntry, TransactionCause)>,
@@ -114,8 +109,8 @@ impl Model {
             writes: Vec::new(),
         });
         id.writes.push(Write {
-            at: context.at,
-            node: context.node,
+            at: ctx.at,
+            node: ctx.node,
             coordinator_epoch,
             offset,
             change,
@@ -123,10 +118,10 @@ impl Model {
         });
     }
 
-    fn load_transactions(&mut self, context: &Context<'_>, log: TopicPartition) {
+    fn load_transactions(&mut self, ctx: &Context<'_>, log: TopicPartition) {
         let log = self.partition_index(log);
         let log = &self.partitions[log];
-        let Some(slot) = log.slot_of(context.node) else { return };
+        let Some(slot) = log.slot_of(ctx.node) else { return };
         for id in self.transactions.ids.values_mut().filter(|id| id.log == log.index) {
             if let Some(write) = id
                 .writes
@@ -138,12 +133,12 @@ impl Model {
         }
     }
 
-    fn add_offset_write(&mut self, context: &Context<'_>, event: &TxnOffsetCommitted) {
+    fn add_offset_write(&mut self, ctx: &Context<'_>, event: &TxnOffsetCommitted) {
         let commit = &event.commit;
         let (group, log) = (self.groups.index(&commit.group), self.partition(commit.at.0));
-        let replica = log.slot_of(context.node).map(|slot| &log.replicas[slot]);
+        let replica = log.slot_of(ctx.node).map(|slot| &log.replicas[slot]);
         let write = OffsetWrite {
-            at: context.at,
+            at: ctx.at,
             group,
             partition: commit.partition,
             offset: commit.offset,
@@ -153,7 +148,7 @@ impl Model {
             stored_at: commit.at.1,
             leader_epoch: replica.map_or(LeaderEpoch::NONE, |replica| replica.epoch),
         };
-        let stray = self.stray(context, &write, commit.member.is_some());
+        let stray = self.stray(ctx, &write, commit.member.is_some());
         self.transactions.offset_writes.push(OffsetWrite { stray, ..write });
     }
 
@@ -164,8 +159,8 @@ impl Model {
         }
     }
 
-    pub(crate) fn transaction_step(&mut self, context: &Context<'_>, call: &Transactional) {
-        let (at, node, all) = (context.at, context.node, &mut self.transactions);
+    pub(crate) fn transaction_step(&mut self, ctx: &Context<'_>, call: &Transactional) {
+        let (at, node, all) = (ctx.at, ctx.node, &mut self.transactions);
         match call.step {
             TransactionStep::Initialized(id, epoch) => _ = all.initialized.entry((id, epoch)).or_insert((at, node)),
             TransactionStep::Begun(number, id, epoch) => {
@@ -204,7 +199,7 @@ impl Model {
                     invoked.get_or_insert(at);
                 }
                 if decision == Decision::Abort {
-                    self.member_aborted(context);
+                    self.member_aborted(ctx);
                 }
             }
             TransactionStep::Ended(number, decision, error) => {
@@ -217,7 +212,7 @@ impl Model {
             }
             TransactionStep::Failed(_) => {
                 all.fenced.insert(node);
-                self.member_aborted(context);
+                self.member_aborted(ctx);
             }
         }
     }

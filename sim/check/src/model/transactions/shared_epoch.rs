@@ -16,7 +16,7 @@ use crate::verdict::Weakness;
 
 impl Model {
     /// Records damage if a response gives the client another producer's epoch.
-    pub(crate) fn note_shared_epoch(&mut self, context: &Context<'_>, request: &Request, response: &Response) {
+    pub(crate) fn note_shared_epoch(&mut self, ctx: &Context<'_>, request: &Request, response: &Response) {
         let (previous, next) = match (request, response) {
             (Request::EndTxn(end), Response::EndTxn(body))
                 if body.error.is_ok() && end.transaction_version != TransactionVersion::V1 =>
@@ -38,12 +38,12 @@ impl Model {
             return;
         };
         let shared = self.transactions.shared_epochs.get_mut(&previous);
-        let follows_other = shared.is_some_and(|first| *first.get_or_insert(context.node) != context.node);
+        let follows_other = shared.is_some_and(|first| *first.get_or_insert(ctx.node) != ctx.node);
         let is_abort = matches!(request, Request::EndTxn(end) if end.result == TransactionResult::Abort);
         if (follows_other || is_abort && self.has_aborted_in(producer, epoch))
             && let Some(id) = self.transactions.owner(producer)
         {
-            let extent = Harm::LostTransactionState.since(context.at.time).producer(producer);
+            let extent = Harm::LostTransactionState.since(ctx.at.time).producer(producer);
             self.partitions[id.log].record_damage(Weakness::SharedProducerEpoch, extent);
             self.transactions.shared_epochs.entry(next).or_default();
             let sound = self.transactions.sound_epochs.entry(producer).or_default();

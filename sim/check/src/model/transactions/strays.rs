@@ -12,7 +12,7 @@ use crate::verdict::Clause;
 impl Model {
     /// Computes [`OffsetWrite::stray`]. If the request carries a member id (`has_member`), the group coordinator fences
     /// zombies (KIP-447).
-    pub(super) fn stray(&self, context: &Context<'_>, write: &OffsetWrite, has_member: bool) -> Option<(Clause, At)> {
+    pub(super) fn stray(&self, ctx: &Context<'_>, write: &OffsetWrite, has_member: bool) -> Option<(Clause, At)> {
         let is_about = |sent: &SentOffset| (sent.group, sent.partition) == (write.group, write.partition);
         let has_sent = |transaction: &Transaction| {
             transaction
@@ -27,7 +27,7 @@ impl Model {
             let is_owner = || {
                 group
                     .owners
-                    .undisputed(context.nodes, write.partition)
+                    .undisputed(ctx.nodes, write.partition)
                     .is_some_and(|owner| {
                         self.groups.workers.is_one_program(owner.node, current.node)
                             && !group.members.was_removed(&owner.member)
@@ -57,7 +57,7 @@ impl Model {
 
     /// Handles a pending offset that takes effect. If it is stray, records that the group may skip or repeat the inputs
     /// between it and the correct offset.
-    pub(super) fn apply_offset(&mut self, context: &Context<'_>, event: &TxnOffsetApplied) {
+    pub(super) fn apply_offset(&mut self, ctx: &Context<'_>, event: &TxnOffsetApplied) {
         let group = self.groups.index(&event.group);
         let is_about = |write: &&OffsetWrite| (write.group, write.partition) == (group, event.partition);
         let mut writes = self.transactions.offset_writes.iter().filter(is_about);
@@ -76,7 +76,7 @@ impl Model {
             position.min(event.offset)
         };
         let extent = Harm::Displaced
-            .during(begun.time, context.at.time)
+            .during(begun.time, ctx.at.time)
             .group(group)
             .over(lowest..highest);
         self.partition(event.partition).record_damage(clause, extent);

@@ -97,16 +97,16 @@ impl IndexMut<Link> for Connections {
 }
 
 impl Connections {
-    pub fn add(&mut self, context: &Context<'_>, link: Link) {
+    pub fn add(&mut self, ctx: &Context<'_>, link: Link) {
         assert_eq!(link.number, self.all.len(), "connections are numbered in order");
         self.open.push(link.number);
         self.all.push(Connection {
             link,
-            incarnation: context.nodes.incarnation(link.client),
+            incarnation: ctx.nodes.incarnation(link.client),
             is_open: true,
-            used: context.at.time,
+            used: ctx.at.time,
             served: None,
-            opening: Some(context.at.time),
+            opening: Some(ctx.at.time),
             exchanges: SmallVec::new(),
             fetch_epochs: Default::default(),
             muted_until: SimTime(0),
@@ -266,23 +266,23 @@ impl Connection {
 impl Exchange {
     /// Reports a violation in the response, or in its absence.
     #[cold]
-    pub fn violation(&self, context: &mut Context<'_>, check: Check, category: &str, text: impl FnOnce() -> String) {
-        self.rule(context, check, Classification::Violation, category, text);
+    pub fn violation(&self, ctx: &mut Context<'_>, check: Check, category: &str, text: impl FnOnce() -> String) {
+        self.rule(ctx, check, Classification::Violation, category, text);
     }
 
     /// Like `violation`, but with any classification.
     #[cold]
     pub fn rule(
         &self,
-        context: &mut Context<'_>,
+        ctx: &mut Context<'_>,
         check: Check,
-        classification: Classification,
+        class: Classification,
         category: &str,
         text: impl FnOnce() -> String,
     ) {
-        let [client, server] = [self.link.client, self.link.server].map(|node| context.nodes.named(node));
+        let [client, server] = [self.link.client, self.link.server].map(|node| ctx.nodes.named(node));
         let (api, sent) = (self.api(), self.sent);
-        context.finding(check, classification, category, &Notes::default(), || {
+        ctx.finding(check, class, category, &Notes::default(), || {
             format!("{api:?} request from {client} to {server} at {sent}: {}", text())
         });
     }

@@ -146,14 +146,14 @@ impl Libraries {
     }
 
     #[inline]
-    pub fn apply_entry(&mut self, context: &Context<'_>, what: &What) {
-        let (node, now) = (context.node, context.at.time);
+    pub fn apply_entry(&mut self, ctx: &Context<'_>, what: &What) {
+        let (node, now) = (ctx.node, ctx.at.time);
         match what {
             What::ProducerOpened(config) => {
                 let mut timing = timing!(config);
                 // Some libraries rate-limit their metadata requests, regardless of failures.
                 timing.backoffs += millis(config.trial_metadata_backoff_ms.unwrap_or(0));
-                self.open(context, Kind::Producer(Arc::clone(config)), timing);
+                self.open(ctx, Kind::Producer(Arc::clone(config)), timing);
             }
             What::ConsumerOpened(config) => {
                 let mut timing = timing!(config);
@@ -164,7 +164,7 @@ impl Libraries {
                     config: Arc::clone(config),
                     ..Consumer::default()
                 };
-                self.open(context, Kind::Consumer(consumer), timing);
+                self.open(ctx, Kind::Consumer(consumer), timing);
             }
             What::ConsumerClosed(_) => self.forget(node),
             What::Notified(_) | What::CommitInvoked(_) | What::CommitEnded(_) => {
@@ -176,17 +176,17 @@ impl Libraries {
         }
     }
 
-    fn open(&mut self, context: &Context<'_>, kind: Kind, timing: Timing) {
+    fn open(&mut self, ctx: &Context<'_>, kind: Kind, timing: Timing) {
         let library = Library {
             kind,
             timing,
             denied_id_by: None,
-            interrupted: context.at.time,
-            transacted: context.at.time,
+            interrupted: ctx.at.time,
+            transacted: ctx.at.time,
             found_no_offset: None,
             last_error: None,
         };
-        self.0.insert(context.node, library);
+        self.0.insert(ctx.node, library);
     }
 
     pub fn lost_membership(&mut self, node: NodeId) {
@@ -195,28 +195,28 @@ impl Libraries {
         }
     }
 
-    pub fn interrupted(&mut self, context: &Context<'_>) -> Option<&mut Library> {
-        let library = self.0.get_mut(&context.node)?;
-        library.interrupted = context.at.time;
+    pub fn interrupted(&mut self, ctx: &Context<'_>) -> Option<&mut Library> {
+        let library = self.0.get_mut(&ctx.node)?;
+        library.interrupted = ctx.at.time;
         Some(library)
     }
 
-    pub fn connecting(&mut self, context: &Context<'_>) {
-        if let Some(library) = self.interrupted(context) {
-            library.transacted = context.at.time;
+    pub fn connecting(&mut self, ctx: &Context<'_>) {
+        if let Some(library) = self.interrupted(ctx) {
+            library.transacted = ctx.at.time;
         }
     }
 
     #[inline]
-    pub fn on_request(&mut self, context: &Context<'_>, request: &Request) {
-        let node = context.node;
+    pub fn on_request(&mut self, ctx: &Context<'_>, request: &Request) {
+        let node = ctx.node;
         let is_leaving = match request {
             Request::FindCoordinator(_)
             | Request::AddPartitionsToTxn(_)
             | Request::AddOffsetsToTxn(_)
             | Request::TxnOffsetCommit(_) => {
                 if let Some(library) = self.0.get_mut(&node) {
-                    library.transacted = context.at.time;
+                    library.transacted = ctx.at.time;
                 }
                 return;
             }
@@ -237,36 +237,36 @@ impl Libraries {
     }
 
     #[inline]
-    pub fn returned(&mut self, context: &Context<'_>, server: NodeId, response: &Response) {
+    pub fn returned(&mut self, ctx: &Context<'_>, server: NodeId, response: &Response) {
         if is_routine(response) {
             return;
         }
-        let Some(library) = self.interrupted(context) else {
+        let Some(library) = self.interrupted(ctx) else {
             return;
         };
         let errors = response.errors();
         if let Some(error) = errors.first() {
-            library.last_error = Some((context.at, server, response.api_key(), *error));
+            library.last_error = Some((ctx.at, server, response.api_key(), *error));
         }
         if let Some(consumer) = library.consumer_mut() {
             consumer.committed_epochs.returned(response);
         }
         match response {
             Response::ListOffsets(body) if body.partitions.iter().any(|of| of.error.is_ok() && of.offset.is_none()) => {
-                library.found_no_offset = Some(context.at.time);
+                library.found_no_offset = Some(ctx.at.time);
             }
             Response::Produce(_) | Response::Fetch(_) | Response::Metadata(_) => {}
             Response::InitProducerId(body) => library.denied_id_by = (!body.error.is_ok()).then_some(server),
             _ => {
                 if let Some(consumer) = library.consumer_mut() {
-                    consumer.returned(context.at.time, response, &errors);
+                    consumer.returned(ctx.at.time, response, &errors);
                 }
             }
         }
     }
 
-    pub fn disconnected(&mut self, context: &Context<'_>, server: NodeId) {
-        let Some(library) = self.interrupted(context) else {
+    pub fn disconnected(&mut self, ctx: &Context<'_>, server: NodeId) {
+        let Some(library) = self.interrupted(ctx) else {
             return;
         };
         library.denied_id_by.take_if(|broker| *broker == server);

@@ -39,35 +39,35 @@ pub(crate) struct Applied {
 
 impl Applied {
     /// Whether another node has applied newer metadata than `node`.
-    pub fn is_behind(&self, context: &Context<'_>, node: NodeId) -> bool {
-        !self.nodes.is_empty() && !self.is_current(context, node)
+    pub fn is_behind(&self, ctx: &Context<'_>, node: NodeId) -> bool {
+        !self.nodes.is_empty() && !self.is_current(ctx, node)
     }
 
     /// Whether `node` has applied the newest metadata that any node has.
-    pub fn is_current(&self, context: &Context<'_>, node: NodeId) -> bool {
-        self.nodes.get(&node) == Some(&(context.nodes.incarnation(node), self.newest.1))
+    pub fn is_current(&self, ctx: &Context<'_>, node: NodeId) -> bool {
+        self.nodes.get(&node) == Some(&(ctx.nodes.incarnation(node), self.newest.1))
     }
 }
 
 impl Wire {
     #[inline]
-    pub fn apply(&mut self, context: &Context<'_>, event: &Event) {
+    pub fn apply(&mut self, ctx: &Context<'_>, event: &Event) {
         match event {
-            Event::QuorumRoleChanged(_) => _ = self.heartbeats.role_changed.insert(context.node, context.at.time),
+            Event::QuorumRoleChanged(_) => _ = self.heartbeats.role_changed.insert(ctx.node, ctx.at.time),
             Event::MetadataApplied(event) => {
                 let applied = &mut self.applied;
                 applied
                     .nodes
-                    .insert(context.node, (context.nodes.incarnation(context.node), event.digest));
+                    .insert(ctx.node, (ctx.nodes.incarnation(ctx.node), event.digest));
                 applied.newest = applied.newest.max((event.end, event.digest));
             }
-            Event::PartitionsLost(_) => self.clients.lost_membership(context.node),
+            Event::PartitionsLost(_) => self.clients.lost_membership(ctx.node),
             _ => {}
         }
     }
 
-    pub fn tick(&mut self, context: &Context<'_>, config: &BrokerConfig) {
-        self.connections.forget_closed(context.nodes);
+    pub fn tick(&mut self, ctx: &Context<'_>, config: &BrokerConfig) {
+        self.connections.forget_closed(ctx.nodes);
         let longest = (config.request_timeout_ms)
             .max(config.controller_socket_timeout_ms)
             .max(config.socket_connection_setup_timeout_max_ms);
@@ -75,12 +75,12 @@ impl Wire {
             let Some((since, allowed)) = connection.waits() else {
                 continue;
             };
-            let (Link { client, server, .. }, waited) = (connection.link, context.at.time.since(since));
+            let (Link { client, server, .. }, waited) = (connection.link, ctx.at.time.since(since));
             let is_slow = waited > allowed + slack::TICK || !context.nodes.is_awake(server);
             // A client that waits too long is reported by its own rule. A server that waits too long stops being
             // excused.
             if is_slow && (self.clients.get(client).is_some() || waited < millis(longest).saturating_mul(2)) {
-                self.held_up.insert(client, context.at.time);
+                self.held_up.insert(client, ctx.at.time);
             }
         }
     }

@@ -716,7 +716,7 @@ impl<'a> Service for Pipeline<'a> {
     type Input = Input<'a>;
     type Output = Output;
 
-    fn classification(&self, input: &Input<'a>, outputs: &[(Output, OutputOutcome)]) -> Classification {
+    fn class(&self, input: &Input<'a>, outputs: &[(Output, OutputOutcome)]) -> Classification {
         let model = self.model;
         if let (Some((at, Passed::Finished(share, _))), Some(record)) = (input.passed, input.record) {
             // The group may have finished a record that was lost at this offset.

@@ -62,15 +62,8 @@ pub(super) fn check(reporter: &mut Reporter<'_>, service: &Pipeline<'_>, interru
                 Evidence::from(text).about(service.subject_of(&[(first.id, first.input)], last.done))
             };
             let category = "a group does not commit under load";
-            let classification = Clause::Suspected.into();
-            reporter.report(
-                last.done,
-                Check::OverdueCommit,
-                classification,
-                category,
-                Count::ONE,
-                evidence,
-            );
+            let class = Clause::Suspected.into();
+            reporter.report(last.done, Check::OverdueCommit, class, category, Count::ONE, evidence);
         }
     }
 }

@@ -74,11 +74,11 @@ impl Checker {
             } else if !key.is_in_sink && aggregator.has_moved(key) {
                 moved += 1;
             } else {
-                let classification = aggregator.classification(key);
+                let class = aggregator.class(key);
                 let category = "a key's result differs from the aggregate of its inputs";
                 let evidence = evidence();
                 let at = evidence.latest().unwrap_or(service.model.now);
-                reporter.report(at, Check::WrongAggregate, classification, category, Count::ONE, || {
+                reporter.report(at, Check::WrongAggregate, class, category, Count::ONE, || {
                     evidence.about(aggregator.subject(key, at))
                 });
             }
@@ -261,7 +261,7 @@ impl<'a> Aggregator<'a> {
     }
 
     /// Classifies a result that is not the aggregate of all inputs taken exactly once.
-    fn classification(&self, key: &Key<'a>) -> Classification {
+    fn class(&self, key: &Key<'a>) -> Classification {
         let model = self.service.model;
         let function = self.aggregate.function;
         let mut terms = self.terms(key, |obligation| obligation == Obligation::Owed);
@@ -296,10 +296,10 @@ impl<'a> Aggregator<'a> {
         }
         for (output, outcome) in self.service.outputs(key.records) {
             let value = output.uid.and_then(|uid| self.service.pipeline.values.get(&uid));
-            if let OutputOutcome::Lost(classification) = outcome
+            if let OutputOutcome::Lost(class) = outcome
                 && can_give(function, &terms, value.map(|value| &**value))
             {
-                return classification;
+                return class;
             }
         }
         let Some((last, _)) = key.inputs.last() else {
