@@ -1,5 +1,7 @@
 //! The lifecycle of a share partition on its leader. The first fetch loads it from the share coordinator, and changes
 //! are written back there. It is unloaded when it is fenced, or when its group has no session left on the broker.
+//!
+//! Unlike in Kafka, the locks of a share partition that its leader has unloaded cause no state writes when they expire.
 
 use alloc::boxed::Box;
 

@@ -1,4 +1,7 @@
 //! The coordinator of one partition of `__share_group_state`.
+//!
+//! The intervals for pruning the log and for writing snapshots of idle share partitions count from the coordinator's
+//! election. Kafka counts them from the start of the broker.
 
 use alloc::boxed::Box;
 use alloc::string::String;

@@ -1,4 +1,6 @@
 //! The records that a draft's producers send.
+//!
+//! The values in guessed records are numbers, but ids become UUIDs if a crash mentions UUIDs.
 
 use std::collections::BTreeSet;
 use std::fs::File;

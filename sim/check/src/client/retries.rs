@@ -232,7 +232,7 @@ fn check_give_up(
     let session = millis(config.broker_session_timeout_ms + 2 * config.broker_heartbeat_interval_ms);
     let recovery = slack::RECOVERY.max(session + slack::PROGRESS);
     let (scope, now) = (Scope::ServersAnd(producer), ctx.at.time);
-    if !context.is_excused(scope, Excuses::AnyFault, now, now) {
+    if !ctx.is_excused(scope, Excuses::AnyFault, now, now) {
         let budget = recovery.max(timeout / 2);
         let since = model.quorum.led_since().max(partition.guarantee.since.min(now));
         // A throttle may have kept the ISR below its minimum.

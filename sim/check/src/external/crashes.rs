@@ -46,7 +46,7 @@ impl CrashLoops {
         let is_stuck = || {
             last_progress(model) < Some(started) && !uncommitted(model, ctx.nodes, |node| node == ctx.node).is_empty()
         };
-        let counts = !context.is_program_excused(model, ctx.node, started.time.min(ctx.ago(slack::BACK_OFF)))
+        let counts = !ctx.is_program_excused(model, ctx.node, started.time.min(ctx.ago(slack::BACK_OFF)))
             && (record.is_some() || ctx.at.time.since(started.time) < STARTUP || is_stuck());
         if !counts || streak.record != record {
             streak.failures = 0;

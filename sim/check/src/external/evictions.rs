@@ -152,8 +152,8 @@ impl Consumer {
         let started = ctx.nodes.started_at(node).time + slack::TIMER;
         let since = ctx.ago(timeout + slack::RECOVERY).max(started);
         if !model.are_programs_stopping()
-            && !context.is_program_excused(model, node, since)
-            && !context.nodes.was_throttled(node, since, ctx.at.time)
+            && !ctx.is_program_excused(model, node, since)
+            && !ctx.nodes.was_throttled(node, since, ctx.at.time)
         {
             let text = format!("{} {how}", ctx.nodes.named(node));
             self.pending = Some(Line { at: ctx.at, text });

@@ -211,7 +211,7 @@ impl Stalls {
             let is_free = owner.is_some_and(|node| {
                 ctx.nodes.is_up(node)
                     && rejoin_time(model, node).is_zero()
-                    && !context.is_program_excused(model, node, ctx.ago(slack::RECOVERY))
+                    && !ctx.is_program_excused(model, node, ctx.ago(slack::RECOVERY))
             });
             silence.unexplained = silence
                 .unexplained

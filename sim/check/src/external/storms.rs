@@ -73,7 +73,7 @@ impl Rule for RebalanceStorms {
 fn report(ctx: &mut Context<'_>, model: &Model, group: &GroupId, rounds: &[Line]) {
     let (since, last): (At, _) = (rounds[0].at, &rounds[ROUNDS - 1].text);
     let mut users = model.external.claims.users(group);
-    if users.any(|node| model.contract.is_service(node) && !context.is_program_excused(model, node, since.time)) {
+    if users.any(|node| model.contract.is_service(node) && !ctx.is_program_excused(model, node, since.time)) {
         let subject = Subject {
             nodes: model.external.claims.users(group).collect(),
             ..Subject::during(since..ctx.at)

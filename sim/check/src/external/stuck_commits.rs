@@ -1,4 +1,6 @@
 //! stuck-commit: a group keeps receiving a partition's records, but never commits again.
+//!
+//! A group is reported only if its lag is more than twice the number of records that it usually commits at a time.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -95,7 +97,7 @@ fn evidence(ctx: &Context<'_>, model: &Model, claim: &Claim) -> Option<Evidence>
     let recovery = if has_tried { slack::BACK_OFF } else { slack::PROGRESS };
     let is_undisturbed = |delivery: &Delivery| {
         let since = SimTime::after(delivery.at.time.since(SimTime::after(recovery)));
-        !context.nodes.disturbances.had_fault(since, delivery.at.time)
+        !ctx.nodes.disturbances.had_fault(since, delivery.at.time)
     };
     let deliveries = Vec::from_iter(handling.deliveries.get(&claim.partition)?.iter().filter(|delivery| {
         members.contains(&delivery.node) && delivery.offsets.end > committed && is_undisturbed(delivery)

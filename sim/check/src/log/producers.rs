@@ -47,7 +47,7 @@ impl Rule for LogStates {
         }
         // A log still knows the producers of deleted segments, provided that it once had those segments.
         let had_all = partition.log_resets.iter().all(|(_, slot, _)| *slot != replica.slot)
-            && !context.nodes.has_new_log_dir_since(replica.node, 0)
+            && !ctx.nodes.has_new_log_dir_since(replica.node, 0)
             && !partition.is_cleaned;
         let remembered = if had_all { log.batches() } else { kept };
         let may_forget = |id| is_expired(ctx.nodes, ctx.at.time, partition, remembered, id);

@@ -108,7 +108,7 @@ impl Elections {
     fn recovered(&self, ctx: &mut Context<'_>, quorum: &Quorum, &VoteRecovered { epoch, voted_for }: &VoteRecovered) {
         if let Some(&(candidate, life)) = self.votes.get(&(ctx.node, epoch))
             && voted_for != Some(candidate)
-            && !context.nodes.has_new_disk_since(ctx.node, life)
+            && !ctx.nodes.has_new_disk_since(ctx.node, life)
         {
             let candidate = ctx.nodes.named(candidate);
             violation!(ctx, quorum, Check::Q1 => "a voter has forgotten its vote",

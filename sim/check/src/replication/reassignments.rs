@@ -121,7 +121,7 @@ impl Rule for RemovedReplicas {
                     && ctx.nodes.is_awake(node)
                     && !model.wire.applied.is_behind(ctx, node);
                 let since = since.max(registered.unwrap_or_default().time);
-                if !knows || !context.is_overdue(Deadline::new(Scope::Servers, Excuses::Impairment, since, budget)) {
+                if !knows || !ctx.is_overdue(Deadline::new(Scope::Servers, Excuses::Impairment, since, budget)) {
                     continue;
                 }
                 if replica.is_live(ctx) && replica.epoch.0 >= 0 {

@@ -153,7 +153,7 @@ fn check_assignment(ctx: &mut Context<'_>, model: &Model, id: &GroupId, group: &
         .members
         .values()
         .any(|member| member.is_joined && !member.is_live(nodes))
-        || !context
+        || !ctx
             .is_overdue(Deadline::new(Scope::Everyone, Excuses::AnyFault, since, budget).backing_off(slack::RECOVERY))
         || !was_calm(ctx, Scope::Servers, SimTime(0), RETRIES)
     {

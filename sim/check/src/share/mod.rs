@@ -34,5 +34,5 @@ const RETRIES: Duration = Duration::from_secs(20);
 fn was_calm(ctx: &Context<'_>, who: Scope, since: SimTime, before: Duration) -> bool {
     let period = (ctx.at.time.since(since) + before).min(ctx.at.time.since(SimTime(0)));
     ctx.is_overdue(Deadline::recovery(who, Excuses::AnyFault, period))
-        && !context.is_excused(who, Excuses::Downtime, ctx.ago(period), ctx.at.time)
+        && !ctx.is_excused(who, Excuses::Downtime, ctx.ago(period), ctx.at.time)
 }

@@ -49,8 +49,8 @@ fn left_open<'a>(ctx: &Context<'_>, model: &'a Model, id: &Id, abort: &Write) ->
     let mut ends = transaction.commit_invoked.into_iter().chain(transaction.abort_invoked);
     let is_slow = ends.all(|requested| requested > abort.at)
         && until.since(from) >= millis(abort.entry()?.timeout_ms) / 2
-        && !context.is_excused(Scope::Everyone, Excuses::AnyFault, from, until)
-        && !context.is_excused(Scope::ServersAnd(transaction.node), Excuses::Io, from, until);
+        && !ctx.is_excused(Scope::Everyone, Excuses::AnyFault, from, until)
+        && !ctx.is_excused(Scope::ServersAnd(transaction.node), Excuses::Io, from, until);
     is_slow.then_some(transaction)
 }
 

@@ -87,7 +87,7 @@ impl Rule for CleanClose {
         } else if consumer.heartbeat_due.is_some()
             && config.group_instance_id.is_none()
             // A process that was paused finds all its timers expired at once, and has to look up its coordinator again.
-            && !context.is_excused(Scope::Node(node), Excuses::Downtime, ctx.ago(slack::PROGRESS), now)
+            && !ctx.is_excused(Scope::Node(node), Excuses::Downtime, ctx.ago(slack::PROGRESS), now)
         {
             "a consumer closed without leaving its group"
         } else {

@@ -52,7 +52,7 @@ impl Rule for UnexpectedErrors {
                     response,
                     Response::Vote(_) | Response::BeginQuorumEpoch(_) | Response::EndQuorumEpoch(_)
                 );
-                !is_for_voter || !context.nodes.has_new_disk_since(exchange.link.server, 0)
+                !is_for_voter || !ctx.nodes.has_new_disk_since(exchange.link.server, 0)
             }
             ErrorCode::InvalidFetchSessionEpoch => {
                 let peers = Scope::ServersAnd(exchange.link.client);

@@ -1,5 +1,8 @@
 //! Reduces the load while a trial is only waiting for a timeout. Idle seconds are cheap to simulate, but records are
 //! not.
+//!
+//! The load keeps its usual rate around the start and the end of each fault. In between it slows to a tenth, but not
+//! below one input per second.
 
 use core::ops::Range;
 use core::time::Duration;

@@ -1,4 +1,7 @@
 //! The programs that faults are derived for, and what they rely on.
+//!
+//! A hunt aims no faults at a database that the service does not use. If the scenario has a `[command]` that reads from
+//! Kafka, the hunt leaves out faults that would outlast that command.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,6 @@
 //! Caches what a container writes at its first start, so that trials do not pay for `initdb`.
+//!
+//! The cache does not restore a program's writes to a mount that an earlier program has already filled.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};

@@ -3,6 +3,9 @@
 //! A change has two steps: `prepare_…` runs before the kernel makes it and may reject it, and `finish_…` runs if it
 //! succeeded. All paths here are as the supervisor sees them. `supervisor::calls::disk_paths` derives them from the
 //! paths and descriptors that programs use.
+//!
+//! A sync covers the changes made before it starts, and makes them durable only when it ends. A sync of a file takes no
+//! time if it has nothing to cover.
 
 mod contents;
 mod events;

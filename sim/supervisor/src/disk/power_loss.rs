@@ -2,6 +2,9 @@
 //!
 //! The logs hold no file descriptors. Files are found by walking the disk's folders without following links, so a file
 //! that has been moved out of them is not affected. No program runs in the meantime.
+//!
+//! Half of all power losses undo every unsynced write. In the others, each file keeps none of its unsynced changes, a
+//! prefix of them, or a separate prefix for each 512-byte sector.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

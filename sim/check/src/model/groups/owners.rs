@@ -139,9 +139,8 @@ impl Owners {
         for partition in &event.partitions {
             self.newest.insert(*partition, node);
             let owners = self.owners.entry(*partition).or_default();
-            let is_gone = |owner: &mut Owner| {
-                owner.node == node || !context.nodes.is_incarnation_up(owner.node, owner.incarnation)
-            };
+            let is_gone =
+                |owner: &mut Owner| owner.node == node || !ctx.nodes.is_incarnation_up(owner.node, owner.incarnation);
             for owner in owners.extract_if(.., is_gone) {
                 self.former.push((*partition, owner, ctx.at.time));
             }

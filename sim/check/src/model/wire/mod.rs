@@ -76,7 +76,7 @@ impl Wire {
                 continue;
             };
             let (Link { client, server, .. }, waited) = (connection.link, ctx.at.time.since(since));
-            let is_slow = waited > allowed + slack::TICK || !context.nodes.is_awake(server);
+            let is_slow = waited > allowed + slack::TICK || !ctx.nodes.is_awake(server);
             // A client that waits too long is reported by its own rule. A server that waits too long stops being
             // excused.
             if is_slow && (self.clients.get(client).is_some() || waited < millis(longest).saturating_mul(2)) {

@@ -1,4 +1,9 @@
 //! Handles outputs that are written after their inputs were committed, for example by a timer or from a buffer.
+//!
+//! A service without a consumer group owes an input's output once a later input has an output. It also owes the output
+//! if it received the input and then did nothing for the last 30 s of `settle`, unless it has already been reported as
+//! stalled. An input that arrives after the last read of a sink needs no row. While a pipeline lacks outputs, the trial
+//! also waits for any other topic that the service writes.
 
 use core::time::Duration;
 

@@ -1,4 +1,7 @@
 //! The attempts that inject a fault at one of a program's requests or responses.
+//!
+//! A fault on Kafka requests or responses lasts 2, 40, 130 or 330 s. If the program's requests state a timeout, the
+//! fault can also last a little longer than that timeout. A fault on calls to a dependency lasts 2, 12, 65 or 330 s.
 
 use core::time::Duration;
 use std::collections::BTreeSet;

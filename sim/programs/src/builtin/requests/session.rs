@@ -1,4 +1,7 @@
 //! Encodes requests, using the values and cookies captured from earlier responses.
+//!
+//! Cookies go back to the host that set them, whatever their attributes. A value that cannot be escaped, such as a line
+//! break in a header, makes the trial inconclusive.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -2,6 +2,9 @@
 //!
 //! Each effect is appended to the stub's journal as a line of JSON before it is acknowledged. A pipeline's sink reads
 //! the journal. It survives a kill of the stub, as a real charge or a delivered mail would.
+//!
+//! A stub records only the idempotency header and headers named `X-…-Id`. Other headers may hold tokens, or numbers
+//! that look like ids.
 
 mod api;
 mod mail;

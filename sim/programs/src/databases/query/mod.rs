@@ -2,6 +2,8 @@
 //!
 //! SQL goes through the server's own client, without a shell. MongoDB and Redis are queried over their wire protocols,
 //! because MongoDB's packages have no client, and `redis-cli` would need a process for each key.
+//!
+//! A query is not repeated once its server has been stopped.
 
 mod mongodb;
 mod mysql;

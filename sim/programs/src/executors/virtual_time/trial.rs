@@ -1,4 +1,7 @@
 //! Runs one trial in virtual time, and reruns it to check that it is deterministic.
+//!
+//! If a program exits or spins soon after one of its system calls was refused, the message names that call. A call that
+//! is optional for most programs is named only if the program exits at once, or prints the error.
 
 use core::time::Duration;
 use std::io::{self, Write as _};

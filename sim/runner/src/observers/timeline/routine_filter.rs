@@ -2,6 +2,11 @@
 //!
 //! A report shows a few thousand routine events, near faults and findings. Copying all the others only to drop them
 //! would take a quarter of the trial's time.
+//!
+//! Routine events are recorded only at the start and the end of a trial, and around faults and changes. If those around
+//! a finding or its witness are missing, the seed is run again to record them. A trial with more than a million events
+//! is run again only if it failed; otherwise its report says what is missing. Trials with user-defined programs or
+//! checks record routine events throughout.
 
 use core::ops::{Range, RangeInclusive};
 use core::time::Duration;

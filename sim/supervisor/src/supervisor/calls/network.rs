@@ -1,4 +1,7 @@
 //! The calls that create, name and connect sockets, or that carry addresses. None may reach outside the trial.
+//!
+//! The list of network interfaces comes from the host. A program that connects to the address of one of them reaches
+//! only its own ports, inside the trial.
 
 use std::ffi::OsStr;
 use std::net::SocketAddr;

@@ -1,4 +1,6 @@
 //! `chown` in containers. Every file really belongs to the supervisor's user, and `stat` shows the owner recorded here.
+//!
+//! The first write to a file of the image may undo an earlier `chown` of that file.
 
 use rustix::io::{Errno, Result};
 

@@ -1,4 +1,6 @@
 //! Clocks and sleeps. Programs normally read the clocks through the vDSO instead.
+//!
+//! A process's CPU clocks stand still while it waits.
 
 use libc::{clockid_t, timespec, timeval};
 use rustix::io::{Errno, Result};

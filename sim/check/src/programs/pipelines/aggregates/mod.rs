@@ -1,6 +1,10 @@
 //! The wrong-aggregate check: the final result of each key must be the count, sum or last value of its inputs.
 //!
 //! Only final values are compared, because a service may publish or skip intermediate ones as it likes.
+//!
+//! Under at-least-once, a partition's former owner may overwrite a correct result in a topic, which is reported as
+//! allowed. Adding partitions can move a key, and a service that keeps state per partition then restarts that key from
+//! zero. Such a key's result in a topic is listed as not checked.
 
 mod arithmetic;
 
