@@ -1,4 +1,4 @@
-"""Hunts that start real runtimes from images. `tests/benches/snapshots.sh` measures what that saves."""
+"""Hunts that start real runtimes from images."""
 
 import json
 import os

@@ -24,7 +24,8 @@ const MARKER: &str = "<!-- Generated from here on: TRIAL_UPDATE_DOCS=1 cargo tes
 #[test]
 fn the_generated_docs_are_current() {
     let pages = [
-        ("scenarios", scenario_keys()),
+        ("scenarios", scenario_keys(false)),
+        ("written-keys", scenario_keys(true)),
         ("faults", faults()),
         ("checks", checks()),
         ("limits", absent_features()),
@@ -65,10 +66,12 @@ fn assert_is_current(name: &str, generate: impl Fn(&str) -> String) {
     }
 }
 
-fn scenario_keys() -> String {
+/// The tables that only Trial writes, or all others.
+fn scenario_keys(written_by_trial: bool) -> String {
     let mut text = String::new();
     for section in sections() {
-        if section.name.starts_with("faults.") {
+        let is_written = section.name == "failure" || section.name.starts_with("described");
+        if section.name.starts_with("faults.") || is_written != written_by_trial {
             continue;
         }
         text += &heading(section);
