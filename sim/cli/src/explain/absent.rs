@@ -28,7 +28,8 @@ pub const ABSENT: &[Absent] = &[
     },
     Absent {
         names: &["background pattern resolution"],
-        consequence: "a KIP-848 member gets the topics of its pattern with its first assignment, not in a later one",
+        consequence: "a KIP-848 member's subscription pattern is resolved at once, so its first assignment already has \
+            the matching topics",
     },
     Absent {
         names: &["request quotas", "mutation quotas", "connection quotas"],
@@ -92,7 +93,7 @@ pub const ABSENT: &[Absent] = &[
     },
     Absent {
         names: &["ZooKeeper", "zk"],
-        consequence: "clusters use KRaft, also those of Kafka 3.9",
+        consequence: "all clusters use KRaft, even with Kafka 3.9",
     },
     Absent {
         names: &["version upgrades", "mixed versions", "metadata.version"],
@@ -100,7 +101,7 @@ pub const ABSENT: &[Absent] = &[
     },
     Absent {
         names: &["JMX", "client telemetry", "KIP-714"],
-        consequence: "Kafka's metrics are not exposed. `trial explain measures` lists Trial's",
+        consequence: "Kafka's metrics are not exposed. `trial explain measures` lists Trial's own metrics",
     },
 ];
 

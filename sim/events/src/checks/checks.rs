@@ -55,7 +55,8 @@ checks! {
     FailedWriteVisible = "failed-write-visible", Records: "a record whose send definitely failed was committed or delivered";
     UncommittedRead = "uncommitted-read", Times: "a consumer received a record at or above the high watermark, or one that differs from the committed record";
     EndOffsetRegression = "end-offset-regression", Times: "a leader reported an end offset below the committed one";
-    StaleTail = "stale-tail", Times: "a fetch response had a high watermark below what the leader had committed before the request arrived";
+    StaleTail = "stale-tail", Times: "a fetch response had a lower high watermark than the leader had already reached \
+        when the request arrived";
     LogStartRegression = "log-start-regression", Times: "a partition's log start offset decreased, or differs from the one that its leader reported";
     OffsetsForTimes = "offsets-for-times-wrong", Times: "a leader returned the wrong offset for a timestamp";
     ReplicaDivergence = "replica-divergence", Times: "two replicas differ below the high watermark at the end of the trial";
@@ -67,16 +68,20 @@ checks! {
     IntermediateRead = "intermediate-read", Records: "a read_committed consumer received a record of a transaction that had more records to send";
     PrecommittedRead = "precommitted-read", Records: "a read_committed consumer received a record before its application asked to commit the transaction";
     EarlyRead = "early-read", Records: "a read_committed consumer received a record at or above the last stable offset";
-    WriteReadCycle = "wr-cycle", Transactions: "committed transactions each read a record that the next one wrote, in a cycle (G1c)";
+    WriteReadCycle = "wr-cycle", Transactions: "committed transactions form a cycle in which each read a record that \
+        the next one wrote (Adya's G1c anomaly)";
     ExactlyOnceCount = "exactly-once-count", Records: "an input of a transactional pipeline has several committed outputs, or none \
         although its offset is committed";
     UnstableOffset = "unstable-offset", Times: "a coordinator returned a committed offset as stable while a transaction had a pending one";
     ExactlyOnceOrder = "exactly-once-order", Records: "the committed outputs of a transactional pipeline are not in the order of their inputs";
-    TransactionOrder = "txn-order", Transactions: "a partition has a committed transaction after a later one of the same transactional id";
+    TransactionOrder = "txn-order", Transactions: "two committed transactions of the same transactional id are in the \
+        wrong order in a partition";
     Duplicate = "duplicate", Records: "a record appears at more than one offset of a partition";
-    NonmonotonicSend = "nonmonotonic-send", Records: "a record is in the log after one that its producer sent later";
+    NonmonotonicSend = "nonmonotonic-send", Records: "a producer's records are in the log in a different order than it \
+        sent them";
     PollSkip = "poll-skip", Records: "a consumer skipped records";
-    NonmonotonicPoll = "nonmonotonic-poll", Times: "a consumer went back without a seek, reset or rebalance";
+    NonmonotonicPoll = "nonmonotonic-poll", Times: "a consumer went back to an earlier offset without a seek, reset or \
+        rebalance";
     PausedPoll = "paused-poll", Records: "poll returned records from a paused partition";
     UndetectedTruncation = "undetected-truncation", Times: "a consumer continued although the log had been truncated below its position";
     DeletedUnread = "deleted-unread", Records: "records were deleted before a consumer read them";
@@ -84,7 +89,8 @@ checks! {
     ResponseOrder = "answer-order", Requests: "a node responded to a request before an earlier one on the same connection";
     Unanswered = "unanswered", Times: "a healthy node never responded to a request, or timed it out early";
     SkippedProcessing = "skipped-processing", Records: "a group committed an offset past records that it had neither \
-        processed nor forwarded. The count is of the records that were never processed or, if all were, of those committed early";
+        processed nor forwarded to another topic. The check counts the records that were never processed or, if there \
+        are none, the records that were committed too early";
     LostCommittedOffset = "lost-committed-offset", Times: "a coordinator returned an offset other than the last committed one, or \
         acknowledged a commit before it was replicated";
     StaleOwnerCommit = "stale-owner-commit", Commits: "an offset commit was accepted from a stale member or generation, or for a \
@@ -97,7 +103,8 @@ checks! {
         both processed and dead-lettered";
     HopBeforeCommit = "hop-before-commit", Records: "a record's offset was committed before the retry or dead-letter topic acknowledged its copy";
     DuplicateHop = "duplicate-hop", Records: "a record was forwarded twice for the same attempt";
-    Provenance = "provenance", Records: "a record in a retry or dead-letter topic has no origin, a different payload or a wrong attempt count";
+    Provenance = "provenance", Records: "a record in a retry or dead-letter topic has no original record, a different \
+        payload than the original, or a wrong attempt count";
     EarlyRetry = "early-retry", Records: "a record was retried before its back-off had elapsed";
     RetryKeyOrder = "retry-key-order", Records: "a record was processed after a later record with the same key";
     KeyMoved = "key-moved", Keys: "records with the same key are in different partitions";
@@ -109,8 +116,8 @@ checks! {
     SlowPoll = "slow-poll", Groups: "members are evicted repeatedly because processing takes longer than max.poll.interval.ms";
     IdleGroup = "idle-group", Groups: "a group with records to read never processes any";
     Overload = "overload", Times: "records arrive faster than busy consumers process them";
-    UnavailablePartition = "unavailable-partition", Times: "clients stood still for longer than a failover takes, because a \
-        partition that they need had no leader or too few in-sync replicas";
+    UnavailablePartition = "unavailable-partition", Times: "clients made no progress for longer than a failover takes, \
+        because a partition that they need had no leader or too few in-sync replicas";
     FullDisk = "full-disk", Times: "a node halted because its disk is full: the topics retain more than fits";
     Own = "own", Times: "a user-defined check or invariant failed";
     R1 = "R1" "committed-record-differs", Times: "an entry below a replica's high watermark differs from the committed one";
@@ -119,7 +126,8 @@ checks! {
     R3 = "R3" "isr-member-lacks-committed", Times: "the leader or a running member of the ISR lacks committed records";
     R5 = "R5" "leader-acts-on-other-isr", Times: "a leader acts on an ISR other than the one that the controller committed";
     R6 = "R6" "premature-high-watermark", Times: "a high watermark advanced past what the whole maximal ISR holds, or while the ISR was below min.insync.replicas";
-    StalledHighWatermark = "stalled-high-watermark", Times: "a high watermark does not advance to what the whole ISR holds";
+    StalledHighWatermark = "stalled-high-watermark", Times: "a high watermark does not advance although the whole ISR \
+        has the records";
     R7 = "R7" "premature-isr-expansion", Times: "a replica joined the ISR although it lacked records, had restarted, or was not \
         proposed by the leader";
     R8 = "R8" "invalid-leader-or-isr", Times: "a leader was elected from outside the ISR, a fenced broker or one \
@@ -197,16 +205,17 @@ checks! {
     WrongResponse = "wrong-answer", Times: "a node responded with an unjustified error, or with data that contradicts its log or the metadata";
     SettingNotKept = "setting-not-kept", Times: "a client or broker did not respect a configured size, count or time; the finding \
         names the setting";
-    LateResponse = "late-response", Requests: "a leader held a Fetch response that names a preferred read replica";
+    LateResponse = "late-response", Requests: "a leader delayed a Fetch response that names a preferred read replica";
     StalledProducer = "stalled-producer", Times: "a send waited longer than linger.ms and all back-offs although every partition of its topic was available";
     StalledConsumer = "stalled-consumer", Times: "a consumer received nothing for longer than its back-offs explain although its leader was available and had records";
     MissingOutput = "missing-output", Records: "a pipeline or a worker moved past an input and has no output for it";
-    DuplicateOutput = "duplicate-output", Records: "a pipeline has more outputs than inputs with one id";
+    DuplicateOutput = "duplicate-output", Records: "a pipeline has more outputs than inputs for the same id";
     UndeliveredCommit = "undelivered-commit", Commits: "a group member committed an offset beyond anything that its process had received or sought";
     CommandFailed = "command-failed", Times: "the command or a real program exited with an error";
-    TimedOutTransaction = "timed-out-txn", Transactions: "a producer that no fault held up left a transaction open for longer \
-        than transaction.timeout.ms, and its coordinator aborted it";
-    InventedOutput = "invented-output", Records: "a sink has a row that matches no input, or an input that a pipeline's filter drops has an output";
+    TimedOutTransaction = "timed-out-txn", Transactions: "a transaction was aborted because its producer left it open \
+        for longer than transaction.timeout.ms, although no fault delayed the producer";
+    InventedOutput = "invented-output", Records: "a sink has a row that matches no input, or a pipeline has an output \
+        for an input that its filter excludes";
     OutputOrder = "output-order", Records: "the outputs of a pipeline do not follow the order of their inputs; duplicates from a replay are ignored";
     CrashLoop = "crash-loop", Times: "a program is restarted and keeps failing at the same record, or at its start, although no fault is active";
     RebalanceStorm = "rebalance-storm", Groups: "members of a group keep leaving and rejoining, although no fault is active and no program restarts";
@@ -215,17 +224,17 @@ checks! {
     StrayReplica = "stray-replica", Times: "a broker kept a replica or its files after a reassignment had removed it, or \
         deleted one that is in sync";
     RateAboveLimit = "rate-above-limit", Times: "a broker let a client exceed its quota";
-    UnjustifiedThrottle = "unjustified-throttle", Times: "a broker held back a client or a replica that has no \
-        limit, or a client for longer than its quota needs";
+    UnjustifiedThrottle = "unjustified-throttle", Times: "a broker throttled a client or a replica that has no limit, \
+        or throttled a client for longer than its quota needs";
     WrongAggregate = "wrong-aggregate", Keys: "the final result of a key is not the count, the sum or the last value of its inputs";
-    OverlappingHolders = "overlapping-holders", Records: "a leader gave a record to a member of a share group while its \
-        acquisition lock was held";
+    OverlappingHolders = "overlapping-holders", Records: "a leader gave a record to a member of a share group while \
+        the record's acquisition lock was still held";
     FinishedRedelivered = "finished-redelivered", Records: "a share group received a record again after a leader had confirmed \
         that it was accepted or rejected";
-    WrongStartOffset = "wrong-start-offset", Times: "a share partition's start offset passed a record that is neither finished \
-        nor deleted, decreased, or began at the wrong offset";
-    WrongRecordState = "wrong-record-state", Times: "a record of a share partition changed its state or delivery count in a way \
-        that Kafka forbids, or that its holder did not ask for";
+    WrongStartOffset = "wrong-start-offset", Times: "a share partition's start offset began at the wrong offset, \
+        decreased, or passed a record that is neither finished nor deleted";
+    WrongRecordState = "wrong-record-state", Times: "a record of a share partition changed its state or delivery count \
+        in a way that Kafka forbids, or that the member holding it did not request";
     WrongLock = "wrong-lock", Times: "an acquisition lock ended early, or outlasted its member's share session";
     WrongShareState = "wrong-share-state", Times: "the stored state of a share partition differs from what its leader wrote or \
         confirmed, or was written with a stale epoch";
@@ -233,7 +242,7 @@ checks! {
         is known to have processed it";
     MissingDeadLetter = "missing-dead-letter", Records: "a share group with a dead-letter topic archived a rejected or exhausted \
         record without a dead letter";
-    WrongAuthorization = "wrong-authorization", Times: "a node served or denied an operation against its ACLs, or \
+    WrongAuthorization = "wrong-authorization", Times: "a node allowed or denied an operation contrary to its ACLs, or \
         decided before it had loaded them";
     DataRace = "data-race", Times: "a program printed a report of Go's race detector or of ThreadSanitizer";
     NeedlessRepeat = "needless-repeat", Records: "an at-least-once pipeline repeated an output without a crash, a rebalance, \
@@ -242,9 +251,9 @@ checks! {
         committing any, for longer than the usual commit intervals";
     ScatteredKey = "scattered-key", Keys: "a pipeline that promises the order of each key wrote the outputs of one key to \
         several partitions of a topic";
-    VanishedRow = "vanished-row", Records: "a sink lacks the row of an input that it had at an earlier reading";
-    LateFailure = "late-failure", Times: "a program crashed or stood still long after the last fault, with no error or \
-        timeout to account for it";
+    VanishedRow = "vanished-row", Records: "an input's row disappeared from a sink between two reads";
+    LateFailure = "late-failure", Times: "a program crashed or stopped making progress long after the last fault, with \
+        no error or timeout to account for it";
     StuckCommit = "stuck-commit", Partitions: "a group went on receiving the records of a partition, and never committed again";
 }
 

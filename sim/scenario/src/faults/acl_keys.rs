@@ -21,13 +21,14 @@ section! {
 
     user: String,
         key("user", String, Required,
-            "the user, without `User:`, or `*` for all. A program's user is its `name`, unless it is a real one that \
-             logs in under `[security]`");
+            "the user, without `User:`, or `*` for all. A program's user is its `name`, except that a real program \
+             under `[security]` is the user that it logs in as");
     allow: Vec<Operation>,
         key("allow", List(&Word(Operation::NAMES)), Words("none"),
             "the operations that it allows; `Read`, `Write`, `Delete` and `Alter` include `Describe`");
     deny: Vec<Operation>,
-        key("deny", List(&Word(Operation::NAMES)), Words("none"), "the operations that it denies, whatever allows them");
+        key("deny", List(&Word(Operation::NAMES)), Words("none"),
+            "the operations that it denies, even if another ACL allows them");
     topic: Option<String>,
         key("topic", String, Words("none"), "the topic, or `*` for all");
     group: Option<String>,

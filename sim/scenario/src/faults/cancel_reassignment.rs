@@ -14,8 +14,8 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "cancel_reassignment",
         Type::Either(&[Type::String, Type::Boolean]),
-        "cancels the moves of a topic, or with `true` all moves. Kafka refuses it for a partition whose old replicas \
-         are all out of sync, unless the topic allows unclean elections",
+        "cancels the reassignments of a topic, or all reassignments with `true`. Kafka refuses to cancel the move of a \
+         partition whose old replicas are all out of sync, unless the topic allows unclean elections",
     ),
     allows: "with `unclean.leader.election.enable`, committed records that only the added replicas had are lost \
              (`lost-write`)",

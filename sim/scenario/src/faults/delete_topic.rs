@@ -15,9 +15,9 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "delete_topic",
         Type::String,
-        "deletes a topic with its records and committed offsets. When the fault ends, the topic is created again \
-         with the same name, partition count and settings, unless a client has caused its creation with the brokers' \
-         defaults by then (`auto.create.topics.enable`)",
+        "deletes a topic with its records and committed offsets. When the fault ends, the topic is created again with \
+         the same name, partition count and settings, unless a client has already auto-created it with the brokers' \
+         defaults (`auto.create.topics.enable`)",
     ),
     allows: "the topic's records are gone, processed or not; with `acks` = 1 that includes acknowledged records that \
              were never committed (`lost-write`). A send whose acknowledgement was lost in the deletion may be \

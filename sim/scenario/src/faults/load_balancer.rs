@@ -16,7 +16,8 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "load_balancer",
         Type::Table(&SECTION),
-        "puts a load balancer or NAT gateway in front of clients, which forgets idle connections without telling either end",
+        "puts a load balancer or NAT gateway in front of clients. It forgets idle connections without telling either \
+         end",
     ),
     allows: "the next request over a forgotten connection gets no response, and waits for `request.timeout.ms`. A producer \
              then retries; with `enable.idempotence` = false that can duplicate or reorder records (`duplicate`, \

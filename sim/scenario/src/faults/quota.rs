@@ -31,7 +31,8 @@ pub const ENTRY: Entry = Entry {
 
 const SECTION: Section = Section {
     name: "faults.quota",
-    meaning: "sets or removes client quotas, as kafka-configs.sh does. When it ends, they return to what `[[quotas]]` says",
+    meaning: "sets or removes client quotas, as kafka-configs.sh does. When the fault ends, the quotas return to those \
+        in `[[quotas]]`",
     rules: &[
         Rule::AtLeastOne(&["user", "client_id"]),
         Rule::AtLeastOne(&["producer_byte_rate", "consumer_byte_rate", "remove"]),

@@ -76,7 +76,7 @@ pub const FAULT: Section = Section {
 const AT: Key = key(
     "at",
     Type::Duration,
-    Default::Words("0s with `when`, one interval with `every`, otherwise required"),
+    Default::Words("0s with `when`, after the first interval with `every`; otherwise required"),
     "when it begins",
 );
 const FOR: Key = key(

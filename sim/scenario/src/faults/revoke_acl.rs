@@ -32,7 +32,7 @@ pub const ENTRY: Entry = Entry {
 
 const SECTION: Section = Section {
     name: "faults.revoke_acl",
-    meaning: "deletes ACLs of `[authorizer]`, as kafka-acls.sh does, and creates them again when it ends",
+    meaning: "deletes ACLs of `[authorizer]`, as kafka-acls.sh does, and creates them again when the fault ends",
     ..ACL
 };
 

@@ -25,7 +25,7 @@ pub const ENTRY: Entry = Entry {
 
 const SECTION: Section = Section {
     name: "faults.slow_program",
-    meaning: "slows a worker's processing of each record down by a factor; of overlapping faults, the largest factor \
+    meaning: "slows a worker's processing of each record down by a factor; if such faults overlap, the largest factor \
               applies",
     rules: &[],
     keys: &slowdown::keys("which worker"),

@@ -20,8 +20,8 @@ section! {
     /// Widens the windows of a program's races, which otherwise last no virtual time.
     pub struct Stall is SECTION {
         name: "faults.stall",
-        meaning: "in virtual time, holds single threads of a real program before some of their system calls, while its \
-                  other threads run",
+        meaning: "in virtual time, delays individual threads of a real program before some of their system calls, \
+                  while its other threads run",
         rules: &[],
         writer: table,
     }

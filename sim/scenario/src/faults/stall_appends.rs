@@ -13,9 +13,10 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "stall_appends",
         Type::Target,
-        "makes a node's file system hang, as a journal commit or a stalled NFS mount does. It is `stuck_disk`, but \
-         appends wait too: those of producers, of replication, of offset commits and of transactions. Once \
-         `num.io.threads` appends wait, so do all requests. The broker still sends heartbeats, so it stays leader",
+        "makes a node's file system hang, as a journal commit or a stalled NFS mount does. This is like `stuck_disk`, \
+         but appends block too, whether for producers, replication, offset commits or transactions. Once \
+         `num.io.threads` appends are blocked, all requests wait. The broker still sends heartbeats, so it stays \
+         leader",
     ),
     allows: "no anomaly by itself. A request that has timed out is still appended afterwards, so a retry without \
              idempotence is a `duplicate`",

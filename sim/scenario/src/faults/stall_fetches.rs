@@ -16,8 +16,8 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "stall_fetches",
         Type::Target,
-        "holds each Fetch request of a client until the fault ends, or until another request waits behind it. \
-         This draws out a restore of state or a catch-up, which otherwise takes no time",
+        "holds each Fetch request of a client until the fault ends, or until another request waits behind it. This \
+         prolongs a state restore or a catch-up, which otherwise takes no time",
     ),
     allows: "no anomaly by itself: the client reads its records later",
     examples: &["\"client billing/1\""],

@@ -13,9 +13,9 @@ pub const ENTRY: Entry = Entry {
     key: kind(
         "stuck_disk",
         Type::Target,
-        "makes a node's disk hang until the fault ends, then completes all pending I/O. The process keeps running \
-         from memory, so a broker may stay leader while it can neither flush nor read older records. Appends \
-         do not wait, whatever `dirty_limit` is: use `stall_appends` for that. A real program waits in its syncs",
+        "makes a node's disk hang until the fault ends, then completes all pending I/O. The process keeps running from \
+         memory, so a broker may stay leader while it can neither flush nor read older records. Appends do not block, \
+         whatever `dirty_limit` is; use `stall_appends` to block them. A real program blocks when it syncs a file",
     ),
     allows: "no anomaly by itself: requests that wait for the disk are not acknowledged",
     examples: &["\"broker 2\""],

@@ -113,7 +113,7 @@ pub const TARGETS: [(&str, &str); 17] = [
     ("a follower of orders/0", "the running follower with the lowest number"),
     (
         "another follower of orders/0",
-        "the running follower with the second-lowest number or, while a follower is down, with the lowest",
+        "the running follower with the second-lowest number; while a follower is down, the running one with the lowest",
     ),
     (
         "the controller",
@@ -125,7 +125,8 @@ pub const TARGETS: [(&str, &str); 17] = [
     ),
     (
         "the coordinator of billing",
-        "the coordinator of a consumer group; an id that has the word `a`, `the` or `and` goes in double quotes",
+        "the coordinator of a consumer group; put the group id in double quotes if it contains the word `a`, `the` or \
+         `and`",
     ),
     (
         "the transaction coordinator of job-1",

@@ -41,8 +41,8 @@ section! {
     /// Sets the replication throttles of a topic.
     pub struct ThrottleReplication is SECTION {
         name: "faults.throttle_replication",
-        meaning: "throttles all replicas of a topic, and sets the brokers' throttled rate as a cluster default. When it ends, \
-                  both are deleted",
+        meaning: "throttles all replicas of a topic, and sets the brokers' throttled rate as a cluster default. When \
+                  the fault ends, both settings are deleted",
         rules: &[],
         writer: table,
     }

@@ -79,7 +79,7 @@ pub const TRIGGERS: [(&str, &str); 18] = [
     ),
     (
         "elections(orders/0) >= 1",
-        "this many leaders of a partition have taken over since the fault's `at`",
+        "a new leader has taken over a partition this many times since the fault's `at`",
     ),
     (
         "isr_changes(orders/0) >= 1",
@@ -115,8 +115,8 @@ pub const TRIGGERS: [(&str, &str); 18] = [
     ),
     (
         "requests(JoinGroup) >= 3",
-        "any nodes or clients have sent this many requests of an API since then; the fault begins while the last one \
-         is in flight",
+        "nodes and clients together have sent this many requests of an API since then; the fault begins while the last \
+         one is in flight",
     ),
     (
         "requests(Produce, billing/1) >= 1",
@@ -129,7 +129,8 @@ pub const TRIGGERS: [(&str, &str); 18] = [
     (
         "transactions(PrepareCommit) >= 1",
         "coordinators have written this state this many times since then: `Empty`, `Ongoing` (for each addition of \
-         partitions), `PrepareCommit`, `PrepareAbort`, `CompleteCommit` or `CompleteAbort`; the last is not yet replicated",
+         partitions), `PrepareCommit`, `PrepareAbort`, `CompleteCommit` or `CompleteAbort`. The fault begins before \
+         the last of these writes is replicated",
     ),
     (
         "markers(orders/0) >= 1",

@@ -16,7 +16,7 @@ pub const ENTRY: Entry = Entry {
         "kills the process and replaces its disk with an empty one; it restarts with the same node id when the fault \
          ends. A broker stays out of the ISR until it has copied everything. A voter of the metadata quorum votes \
          again although it has forgotten its log, which can lose committed metadata; with `kraft.version=1` it returns \
-         as an observer (KIP-853). A voter is spared if no majority with its logs would be left",
+         as an observer (KIP-853). A voter is not wiped if that would leave no majority of voters with intact logs",
     ),
     allows: "everything that `kill` allows. Even at acks=all, acknowledged records are lost if every in-sync replica \
              is wiped or loses power before flushing them (`lost-write`). One wipe is enough with a replication \

@@ -23,7 +23,7 @@ section! {
         key("of", Form(&MATCH), Words("none"), "the part of an input that is summed or kept, written like `match`");
     result: Match => value(Match::read, |result| Some(result.write())),
         key("result", Form(&MATCH), Value("\"value\""),
-            "where a result has the aggregate. `json:NAME` also names a column of the sink");
+            "the part of a result that holds the aggregate. `json:NAME` also names a column of the sink");
 }
 
 /// The function that is computed over the inputs of a key.

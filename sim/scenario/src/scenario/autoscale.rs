@@ -20,47 +20,54 @@ section! {
     }
 
     trigger: &'static str,
-        key("type", Word(&["kafka", APACHE_KAFKA]), Value("\"kafka\""), "the trigger");
+        key("type", Word(&["kafka", APACHE_KAFKA]), Value("\"kafka\""), "the type of KEDA trigger");
     lag_threshold: u64,
-        key("lagThreshold", Whole(1, 1_000_000_000), Value("10"), "the lag that asks for one worker");
+        key("lagThreshold", Whole(1, 1_000_000_000), Value("10"), "the target lag per worker");
     activation_lag_threshold: u64,
-        key("activationLagThreshold", Whole(0, 1_000_000_000), Value("0"), "more lag than this wakes a group at zero");
+        key("activationLagThreshold", Whole(0, 1_000_000_000), Value("0"),
+            "a group with no workers is scaled up when its lag exceeds this");
     min_replica_count: u32,
-        key("minReplicaCount", Whole(0, 1_000), Value("0"), "the fewest workers");
+        key("minReplicaCount", Whole(0, 1_000), Value("0"), "the minimum number of workers");
     max_replica_count: u32,
-        key("maxReplicaCount", Whole(1, 1_000), Value("100"), "the most workers");
+        key("maxReplicaCount", Whole(1, 1_000), Value("100"), "the maximum number of workers");
     polling_interval: Duration,
-        key("pollingInterval", PositiveDuration, Value("\"30s\""), "how often KEDA decides between zero and one");
+        key("pollingInterval", PositiveDuration, Value("\"30s\""),
+            "how often KEDA decides whether to scale from or to zero workers");
     cooldown_period: Duration,
-        key("cooldownPeriod", Duration, Value("\"5m\""), "the idle time before it scales to zero");
+        key("cooldownPeriod", Duration, Value("\"5m\""), "how long the group must be idle before it is scaled to zero");
     topic: Option<String>,
-        key("topic", String, Words("those with commits"), "the topic whose lag counts");
+        key("topic", String, Words("all topics with committed offsets"), "the topic whose lag counts");
     /// Whether `offsetResetPolicy` is `earliest`.
     resets_to_earliest: bool => value(
         |value| Some(value.word()? == "earliest"),
         |is_earliest| Some(text(if *is_earliest { "earliest" } else { "latest" })),
     ),
         key("offsetResetPolicy", Word(&["latest", "earliest"]), Value("\"latest\""),
-            "a partition without a commit lags by 1, or by its records");
+            "the lag of a partition without a committed offset: 1 with `latest`, or all its records with `earliest`");
     scale_to_zero_on_invalid_offset: bool => flag(),
-        key("scaleToZeroOnInvalidOffset", Boolean, Value("false"), "it has no lag instead");
+        key("scaleToZeroOnInvalidOffset", Boolean, Value("false"),
+            "a partition without a committed offset has no lag, whatever `offsetResetPolicy` says");
     allow_idle_consumers: bool => flag(),
-        key("allowIdleConsumers", Boolean, Value("false"), "lifts the cap at the number of partitions");
+        key("allowIdleConsumers", Boolean, Value("false"), "allows more workers than partitions");
     exclude_persistent_lag: bool => flag(),
-        key("excludePersistentLag", Boolean, Value("false"), "ignores partitions whose commit has not moved");
+        key("excludePersistentLag", Boolean, Value("false"), "ignores partitions whose committed offset has not moved");
     limit_to_partitions_with_lag: bool => flag(),
-        key("limitToPartitionsWithLag", Boolean, Value("false"), "caps the workers at the partitions that lag");
+        key("limitToPartitionsWithLag", Boolean, Value("false"),
+            "allows no more workers than there are partitions with lag");
     ensure_even_distribution: bool => flag(),
-        key("ensureEvenDistributionOfPartitions", Boolean, Value("false"), "asks for a divisor of the partitions");
+        key("ensureEvenDistributionOfPartitions", Boolean, Value("false"),
+            "chooses a number of workers that divides the partitions evenly");
     scale_up: Option<ScalingRules> => rules(),
         key("scaleUp", Table(&SCALE_UP), Words("none"),
-            "Kubernetes' `behavior`. Without any, a step at most doubles the workers, or goes to 4");
+            "limits on scaling up, as in the `behavior` of a Kubernetes autoscaler. Without `scaleUp` and `scaleDown`, \
+             one step can double the workers or raise them to 4, whichever is more");
     scale_down: Option<ScalingRules> => rules(),
-        key("scaleDown", Table(&SCALE_DOWN), Words("none"), "for shrinking");
+        key("scaleDown", Table(&SCALE_DOWN), Words("none"), "limits on scaling down");
     startup_delay: Duration,
         key("startupDelay", Duration, Value("\"10s\""), "how long a new worker takes to start");
     grace_seconds: u32,
-        key("terminationGracePeriodSeconds", Whole(0, 86_400), Value("30"), "a stopping worker is killed after this");
+        key("terminationGracePeriodSeconds", Whole(0, 86_400), Value("30"),
+            "a worker that is asked to stop is killed after this many seconds");
 }
 
 section! {
@@ -72,9 +79,11 @@ section! {
     }
 
     window_seconds: Option<u32>,
-        key("stabilizationWindowSeconds", Whole(0, 3_600), Words("0 up, 300 down"), "how long a change must be wanted");
+        key("stabilizationWindowSeconds", Whole(0, 3_600), Words("0 for scaling up, 300 for scaling down"),
+            "how many seconds the lag must call for a change before it is made");
     select_policy: &'static str,
-        key("selectPolicy", Word(&["Max", "Min", "Disabled"]), Value("\"Max\""), "which policy applies");
+        key("selectPolicy", Word(&["Max", "Min", "Disabled"]), Value("\"Max\""),
+            "which policy applies: the one that allows the largest change, the smallest, or no scaling at all");
     policies: Vec<ScalingPolicy> => value(
         |value| {
             if value.list()?.is_empty() {
@@ -87,7 +96,8 @@ section! {
             (!written.is_empty()).then(|| format!("[{}]", written.join(", ")))
         },
     ),
-        key("policies", NonEmptyTables(&POLICY), Words("100 % in 15 s, or 4 more"), "the largest changes");
+        key("policies", NonEmptyTables(&POLICY), Words("100 % in 15 s, or 4 more workers"),
+            "limits on how fast the number of workers changes");
 }
 
 const SCALE_DOWN: Section = Section {
@@ -99,16 +109,16 @@ section! {
     /// The largest change in a period.
     pub struct ScalingPolicy is POLICY {
         name: "workers.autoscale.scaleUp.policies",
-        meaning: "a rate of scaling",
+        meaning: "the largest change in the number of workers within a period",
         rules: &[],
     }
 
     unit: &'static str,
-        key("type", Word(&["Pods", "Percent"]), Required, "the unit");
+        key("type", Word(&["Pods", "Percent"]), Required, "the unit of `value`");
     value: u32,
-        key("value", Whole(1, 1_000_000), Required, "the change");
+        key("value", Whole(1, 1_000_000), Required, "the largest change");
     period_seconds: u32,
-        key("periodSeconds", Whole(1, 1_800), Required, "the period");
+        key("periodSeconds", Whole(1, 1_800), Required, "the length of the period, in seconds");
 }
 
 fn rules() -> Binding<'static, Option<ScalingRules>> {

@@ -26,11 +26,12 @@ section! {
         |table| table.read("spare_brokers", |value| value.count()),
         |count, written| written.put_some("spare_brokers", (*count > 0).then_some(count)),
     ),
-        key("spare_brokers", Whole(0, 99), Value("0"), "how many more brokers start only when `add_brokers` adds them");
+        key("spare_brokers", Whole(0, 99), Value("0"),
+            "how many extra brokers there are, which start only when an `add_brokers` fault adds them");
     node_ids: Vec<u32> => value(read_broker_ids, |ids| (!ids.is_empty()).then(|| write_broker_ids(ids))),
         key("node_ids", List(&BROKER_ID), Value("[]"),
-            "each broker's `node.id`, which faults, results and clients use. Further brokers count on from the highest, \
-             or from 1");
+            "each broker's `node.id`, which faults, results and clients use. Brokers beyond the list are numbered \
+             upwards from its highest id, or from 1 if there is no list");
     dedicated_controllers: u32,
         key("dedicated_controllers", Whole(0, 100), Value("0"),
             "how many dedicated controllers; with 0, brokers also act as controllers");
@@ -52,7 +53,8 @@ section! {
         key("network", Table(&NETWORK), Value("{}"), "baseline latency");
     zones: Vec<String> => value(read_zones, |zones| (!zones.is_empty()).then(|| texts(zones))),
         key("zones", List(&Form(&ZONE_NAME)), Value("[]"),
-            "availability zones. Brokers and dedicated controllers are put into them in turn; a repeated zone gets more brokers");
+            "availability zones. Brokers and dedicated controllers are assigned to them round-robin; list a zone twice \
+             to give it more brokers");
     is_rack_aware: bool => value(|value| value.boolean(), |is_aware| (!zones.is_empty()).then(|| is_aware.to_string())),
         key("rack_aware", Boolean, Value("true"), "with `zones`: each broker has its zone as its `broker.rack`");
     zone_latency: Duration => value(|value| value.duration(), |latency| (!zones.is_empty()).then(|| duration(*latency))),
@@ -69,7 +71,8 @@ section! {
             "addresses that accept connections and answer `ruok` in virtual time, for programs that wait for ZooKeeper");
     broker_ids: Vec<u32> => value(read_broker_ids, |ids| (!ids.is_empty()).then(|| write_broker_ids(ids))),
         key("broker_ids", List(&Whole(0, 2_147_483_647)), Value("[]"),
-            "the ids that brokers 1, 2, 3 and so on have in your cluster; only the `file` of a `reassign` uses them");
+            "the ids that brokers 1, 2, 3 and so on have in your cluster; they are used only to read the `file` of a \
+             `reassign` fault");
 }
 
 impl Cluster {

@@ -8,7 +8,7 @@ section! {
     /// A database server.
     pub struct Database is DATABASE {
         name: "programs.database",
-        meaning: "an installed database server, which starts each trial on fresh state",
+        meaning: "an installed database server, which starts every trial with fresh state",
         rules: &[],
     }
 

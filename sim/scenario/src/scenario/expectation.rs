@@ -190,7 +190,7 @@ pub(super) fn forbidden(value: &Value<'_>, expect: &Expectation) -> Vec<String> 
 /// The keys of a table entry in `allow`.
 pub(super) const ACCEPTED: Section = Section {
     name: "allow",
-    meaning: "a requirement that may stay not checked; a trial that misses it still fails",
+    meaning: "a requirement that may go unchecked. A trial that checks it and misses it still fails",
     rules: &[],
     keys: &[
         key(
@@ -199,7 +199,12 @@ pub(super) const ACCEPTED: Section = Section {
             Required,
             "its name, as the `not checked:` line prints it: `forbid lost`",
         ),
-        key("reason", Type::String, Required, "why the team accepts that"),
+        key(
+            "reason",
+            Type::String,
+            Required,
+            "why it is acceptable that the requirement is not checked",
+        ),
     ],
 };
 

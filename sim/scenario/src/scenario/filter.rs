@@ -15,15 +15,17 @@ section! {
     }
 
     by: Match => value(Match::read, |by| Some(by.write())),
-        key("by", Form(&MATCH), Required, "the part that decides, written like `match`");
+        key("by", Form(&MATCH), Required, "the part of the record to test, written like `match`");
     keep: Vec<String> => strings(),
-        key("keep", List(&String), Words("any"), "that part has one of these values");
+        key("keep", List(&String), Words("any"), "selects records in which `by` has one of these values");
     drop: Vec<String> => strings(),
-        key("drop", List(&String), Words("none"), "that part has none of these values");
+        key("drop", List(&String), Words("none"), "selects records in which `by` has none of these values");
     at_least: Option<f64>,
-        key("at_least", Number(-1e18, 1e18), Words("no bound"), "that part is a number, and not less than this");
+        key("at_least", Number(-1e18, 1e18), Words("no bound"),
+            "selects records in which `by` is a number of at least this");
     below: Option<f64>,
-        key("below", Number(-1e18, 1e18), Words("no bound"), "that part is a number, and less than this");
+        key("below", Number(-1e18, 1e18), Words("no bound"),
+            "selects records in which `by` is a number less than this");
 }
 
 pub(super) const ONLY_INPUTS: Section = Section {

@@ -23,8 +23,8 @@ section! {
         key("name", String, Required, "the group id");
     config: Properties => value(|value| value.group_configs(), |config| Some(write_config(config))),
         key("config", GroupConfigs, Value("{}"),
-            "Kafka's group configs, such as `share.record.lock.duration.ms`. A share group of workers that \
-             starts with the trial begins at `earliest` unless it states `share.auto.offset.reset`");
+            "Kafka's group configs, such as `share.record.lock.duration.ms`. For a share group whose workers start \
+             with the trial, `share.auto.offset.reset` defaults to `earliest`");
 }
 
 fn write_config(config: &Properties) -> String {

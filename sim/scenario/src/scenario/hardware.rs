@@ -16,7 +16,8 @@ section! {
         name: "cluster.hardware",
         meaning: "costs of one node's hardware",
         rules: &[],
-        also: key("profile", Word(PROFILES), Words("none"), "the machine whose figures replace the defaults of omitted keys"),
+        also: key("profile", Word(PROFILES), Words("none"),
+            "a known machine, whose figures are the defaults of the other keys"),
     }
 
     cpu_per_request: Duration,
@@ -27,12 +28,13 @@ section! {
              extra");
     kafka_cpu_factor: Option<f64>,
         key("kafka_cpu_factor", Number(0.0, 1_000.0), Words("none: Produce and Fetch cost as much as any message"),
-            "Produce and Fetch cost brokers this many times the CPU time measured on Kafka, per request, partition, \
-             record and byte, and at least `cpu_per_request`");
+            "a broker's CPU time for Produce and Fetch, as a multiple of the time measured on Kafka per request, \
+             partition, record and byte. A request costs at least `cpu_per_request`");
     cores: Option<u32>,
         key("cores", Whole(1, 1_024), Words("none: a node works on one message after the other"),
-            "how many messages a broker works on at a time: one per connection, limited by its threads \
-             (`num.network.threads`, `num.io.threads`); clients then pay no `cpu_per_byte`");
+            "how many messages a broker processes at once, with at most one per connection and within its thread \
+             limits (`num.network.threads`, `num.io.threads`). If this is set, `cpu_per_byte` does not apply to \
+             clients");
     cpu_per_sent_record: Duration,
         key("cpu_per_sent_record", Duration, Value("\"0s\""),
             "time that one of `[[producers]]` takes to send a record, which limits its rate");
@@ -58,7 +60,7 @@ section! {
     page_cache: Option<u64>,
         key("page_cache", Bytes(0, u64::MAX), Words("five times `dirty_limit`, or none without it"),
             "how much recently written or read data stays in memory. Other data is read from the disk, which delays \
-             writes. The newest `log.tail.cache.bytes` of each partition are in memory besides");
+             writes. In addition, the newest `log.tail.cache.bytes` of each partition stay in memory");
     disk_size: Option<u64>,
         key("disk_size", Bytes(1, u64::MAX), Words("no limit"),
             "total disk capacity: a broker that fills it halts, and starts again with more room when all faults are \
@@ -76,7 +78,7 @@ section! {
             "99th percentile of fsync time");
     stall_every: Option<Duration>,
         key("stall_every", PositiveDuration, Words("never"),
-            "mean time between two stalls of a process, as by garbage collection or a neighbour on the machine");
+            "mean time between stalls of a process, such as those caused by garbage collection or a noisy neighbour");
     stall: Duration,
         key("stall", PositiveDuration, Value("\"10ms\""),
             "median time of a stall; one in a hundred lasts ten times as long");

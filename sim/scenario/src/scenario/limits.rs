@@ -54,20 +54,21 @@ section! {
 
     events: u64 => plain().or(Limits::default_events(planned)),
         key("events", Whole(1, u64::MAX), Words("50 million, or 2,000 for each second of duration and settle if that is more"),
-            "delivered events");
+            "the number of simulation events that are delivered");
     records: u64,
         key("records", Whole(1, u64::MAX), Value("5_000_000"), "records sent");
     sim_time: Duration => plain().or(planned.saturating_mul(2)),
         key("sim_time", PositiveDuration, Words("twice duration and settle together"), "simulated time altogether");
     memory: u64 => plain().or(if is_large { 3 * GIB } else { GIB }),
         key("memory", Bytes(1, u64::MAX), Words("1 GiB; 3 GiB if the producers send more than 1 GiB, or with over 1,000 partitions"),
-            "bytes of logs and history that are held at one time");
+            "bytes of logs and history (recorded events) that are held at one time");
     busy: Option<Duration>,
         key("busy", PositiveDuration, Words("10 s"),
             "CPU time that a thread of a program in virtual time may use without letting time pass");
     after_violation: Option<Duration>,
         key("after_violation", PositiveDuration, Words("no limit"),
-            "simulated time for which a trial goes on once a violation is certain; its verdict stays a violation");
+            "how long a trial continues, in simulated time, once a violation is certain. The verdict is still \
+             `violation`");
 }
 
 impl Limits {

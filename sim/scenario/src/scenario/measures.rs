@@ -40,13 +40,14 @@ pub const MEASURE: Section = Section {
             "above",
             Type::Either(&[Type::Number(0.0, f64::MAX), Type::PositiveDuration]),
             Default::Words("none: no lower bound"),
-            "the metric must be more than this; give a duration for a latency. For `on_time`, it is the least per cent",
+            "the metric must be more than this; give a duration for a latency. For `on_time`, this is the minimum \
+             percentage of records that are on time",
         ),
         key(
             "within",
             Type::PositiveDuration,
             Default::Words("none; `on_time` needs it"),
-            "for `on_time`: a record is on time if it is done this long after it was due, or sooner",
+            "for `on_time`: a record is on time if it is done within this long of when it was due to be sent",
         ),
         key(
             "from",
@@ -57,7 +58,7 @@ pub const MEASURE: Section = Section {
         key(
             "until",
             Type::Duration,
-            Default::Words("`duration`; for counts and times the end of the trial"),
+            Default::Words("`duration`; for counts and times, the end of the trial"),
             "the end of the measured period",
         ),
         key(
@@ -70,14 +71,15 @@ pub const MEASURE: Section = Section {
             "for",
             Type::PositiveDuration,
             Default::Words("none: one value is enough"),
-            "as in an alert, a level or a rate misses its bound only if it stays beyond it for this long",
+            "as in a Prometheus alert: a rate, or a value such as lag, misses its bound only if it stays beyond the \
+             bound for this long",
         ),
         key(
             "aggregate",
             Type::Word(&AGGREGATES),
             Default::Words("none: each value must keep within the bounds"),
-            "how the period's values are combined; `that = \"lag(billing).max\"` is a short form. A level counts for \
-             as long as it holds, and a rate has a value for each 0.5 s",
+            "how the period's values are combined; `that = \"lag(billing).max\"` is a short form. Values such as lag \
+             are weighted by time, and a rate has one value for each 0.5 s",
         ),
     ],
 };

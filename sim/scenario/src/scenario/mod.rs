@@ -167,13 +167,13 @@ section! {
         key("assumed", List(&String), Value("[]"),
             "what the file assumes about the real system, in short sentences, which are printed beside its results");
     compare: Option<String>,
-        key("compare", String, Words("none"), "scenarios of one run with the same value here are plotted together");
+        key("compare", String, Words("none"), "a label; scenarios in the same run that share it are plotted together");
     plots: Option<Vec<&'static str>> => value(
         |value| value.list()?.iter().map(|name| name.word()).collect::<Option<_>>().map(Some),
         |names: &Option<Vec<&str>>| Some(list(names.as_ref()?.iter().map(|name| text(name)))),
     ),
         key("plots", List(&Word(reports::record::PLOTS)), Words("all that apply"),
-            "the plots that a kept trial gets as files; `trial report` draws the others");
+            "the plots that are written as files when a trial's results are kept; `trial report` draws the others");
     duration: Duration,
         key("duration", PositiveDuration, Value("\"60s\""), "how long load and faults last, in simulated time");
     settle: Duration,
@@ -184,15 +184,16 @@ section! {
         |is_on: &bool, written| written.put_some("wait_for_timers", is_on.then_some(true)),
     ),
         key("wait_for_timers", Boolean, Words("true unless `settle` is set"),
-            "whether `settle` counts from the expiry of a timer that holds simulated clients up, such as \
-             `metadata.max.age.ms`");
+            "if simulated clients cannot recover until a timer such as `metadata.max.age.ms` expires, whether `settle` \
+             starts only after that");
     seeds: Range<u64> => value(seeds::read, |seeds| Some(seeds::write(seeds))),
         key("seeds", Form(&seeds::SEEDS), Value("\"0..3\""),
             "the seeds that `trial run` uses by default; `0..3` means 0, 1 and 2");
     expect: Expectation => value(|value| Some(expectation::expected(value)), |expect| Some(expect.write())),
         key("expect", Either(&[Word(&["pass"]), NonEmpty(&Either(&[Count, Check]))]), Value("\"pass\""),
-            "`pass`, or counts and checks that must each show in at least one trial: `expect = [\"lost-write\"]`. \
-             Allowed findings count too. A violation of any other check still fails the scenario");
+            "`pass`, or a list of counts and checks, each of which must be found in at least one trial: `expect = \
+             [\"lost-write\"]`. Findings that Kafka allows count too. A violation of any other check still fails the \
+             scenario");
     forbid: Vec<String> => value(|value| Some(expectation::forbidden(value, &expect)), |names| Some(texts(names))),
         key("forbid", List(&Either(&[Count, Check])), Value("[]"),
             "counts that must be 0, and checks that must find nothing, whatever Kafka allows: \
@@ -205,8 +206,8 @@ section! {
     ),
         key("allow", List(&Either(&[Check, Word(sim_events::checks::Weakness::NAMES), Table(&expectation::ACCEPTED)])),
             Value("[]"),
-            "checks, or weaknesses of Kafka, whose findings are reported but do not fail a trial: \
-             `allow = [\"undelivered-commit\"]`. A table accepts that a requirement is not checked");
+            "checks, or known weaknesses of Kafka, whose findings are reported but do not fail a trial: `allow = \
+             [\"undelivered-commit\"]`. An entry that is a table names a requirement that may go unchecked");
     /// Whether a hunt has added `lost-write` to `forbid`.
     forbids_loss_by_default: bool => derived(false);
     /// The entries of `at_most` that name record counts.
@@ -219,23 +220,23 @@ section! {
         |bounds| Some(expectation::write_bounds(bounds, &counts_at_most)),
     ),
         key("at_most", Counts, Value("{}"),
-            "the most that a count may reach or a check may find in one trial, whatever Kafka allows: \
-             `at_most = { repeated = 20 }`. A trial with more is `missed`");
+            "upper limits on counts, or on what checks find, in each trial, whatever Kafka allows: `at_most = { \
+             repeated = 20 }`. A trial with more is `missed`");
     at_least: Bounds => value(
         |value| Some(expectation::at_least(value, &forbid, &at_most)),
         |bounds| Some(expectation::write_bounds(bounds, &counts_at_least)),
     ),
         key("at_least", Counts, Value("{}"),
-            "the least that a count must reach or a check must find in every trial: `at_least = { processed = 100 }`. A \
-             trial with less is `missed`");
+            "lower limits on counts, or on what checks find, in each trial: `at_least = { processed = 100 }`. A trial \
+             with less is `missed`");
     quirks: Vec<String> => value(quirks::read, |names| Some(texts(names))),
-        key("quirks", List(&Quirk), Value("[]"), "deliberate defects to plant, by name");
+        key("quirks", List(&Quirk), Value("[]"), "known bugs to plant in Trial's brokers or clients, by name");
     /// `quirks`, in the form that the core takes.
     quirk_set: Quirks => derived(quirks::quirk_set(&quirks));
     self_test: bool => flag(),
         key("self_test", Boolean, Value("false"),
-            "set it to true to test Trial's own cluster: timers run in calm periods, and a failed self-check is a \
-             violation even beside your programs");
+            "set it to true to test Trial's own cluster: its timing is checked while it is healthy, and a failed check \
+             of the cluster is a violation even in a trial of your programs");
     deployable: bool,
         key("deployable", Boolean, Value("true"),
             "set it to false if the scenario deliberately uses values that Kafka refuses, such as tiny segments. One \
@@ -243,7 +244,7 @@ section! {
     warm_start: bool => flag(),
         key("warm_start", Boolean, Value("false"),
             "set it to true to hold producers back until the groups of simulated clients have formed, which takes \
-             about 10 s of `duration`. No other time moves");
+             about 10 s of `duration`. The times of faults, measures and schedules do not shift");
     warm_up: Duration,
         key("warm_up", Duration, Value("\"0s\""), "latencies exclude records sent before this");
     evidence: Evidence => value(Evidence::read, |evidence| evidence.write()),
@@ -252,11 +253,12 @@ section! {
              `wire` (only requests and responses, as for real clients)");
     wall_clock: Option<u64>,
         key("wall_clock", Whole(0, YEAR_2200_MS), Words("2023-11-14 22:13:20 UTC"),
-            "what wall clocks show at time 0, in milliseconds since the Unix epoch; trials in real time set it to \
-             the host's");
+            "what wall clocks show at time 0, in milliseconds since the Unix epoch; trials in real time use the host's \
+             clock");
     time: Option<Time> => value(|value| Time::read(value).map(Some), |time| time.map(Time::write)),
         key("time", Word(&["real", "virtual"]), Words("`virtual` on Linux, else `real`"),
-            "the clock that real programs run on; in virtual time a trial repeats from its seed");
+            "the clock that real programs run on; `virtual` is the simulated clock, with which the same seed repeats a \
+             trial");
     origin: Option<String>,
         key("origin", String, Words("none"),
             "in a file that Trial wrote: the path of the original scenario within its project. Each `directory` is then \
@@ -265,7 +267,8 @@ section! {
         key("directory", String, Words("this file's folder"), "the folder that `programs` run in, relative to this file");
     measures: Vec<Measure> => tables(measures::read, measures::write),
         key("measures", Tables(&measures::MEASURE), Value("[]"),
-            "metrics to report, or to keep within bounds, such as a lag; a trial in which one does not is `missed`");
+            "metrics, such as lag, to report or to keep within bounds. A trial that breaks a bound has the verdict \
+             `missed`");
     cluster: Cluster => table(Cluster::read, Cluster::write),
         key("cluster", Table(&cluster::CLUSTER), Value("{}"), "the nodes and what they run on");
     security: Option<Security> => optional(Security::read, Security::write),
@@ -278,7 +281,7 @@ section! {
     internal_topics: Vec<InternalTopic> =>
         tables(|table| Some(InternalTopic::read(table, &cluster)), |topic| topic.write(&cluster)),
         key("internal_topics", Tables(&topic::INTERNAL_TOPIC), Value("[]"),
-            "internal topics that are created with the others, and not when a client first needs them");
+            "internal topics to create together with `[[topics]]`, rather than when a client first needs them");
     quotas: Vec<ClientQuota> => tables(|table| Some(ClientQuota::read(table)), ClientQuota::write),
         key("quotas", Tables(&quotas::QUOTA), Value("[]"), "client quotas, set before the load begins");
     schemas: Vec<RecordSchema> => tables(|table| Some(RecordSchema::read(table)), RecordSchema::write),

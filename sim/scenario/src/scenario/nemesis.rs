@@ -20,7 +20,7 @@ section! {
 
     start: Duration => plain().or(default_start(whole)),
         key("start", Duration, Value("\"5s\""),
-            "when it begins; by default no later than after a tenth of the scenario");
+            "when random faults begin. The default is capped at a tenth of the scenario's duration");
     stop: Duration => plain().or(if is_self_test { whole } else { default_stop(start, whole) }),
         key("stop", Duration, Words("25 s before the end of `duration`, but no earlier than halfway from `start`; with `self_test`, at the end"),
             "when it stops starting faults, and ends active ones");
@@ -32,7 +32,7 @@ section! {
             "how long a fault lasts on average; each lasts 0.5 to 1.5 times this");
     max_concurrent: u32,
         key("max_concurrent", Whole(1, 1_000), Value("1"),
-            "at most this many nodes are affected at once, fixed faults included");
+            "at most this many nodes are affected at once, including by `[[faults]]`");
     recoverable: bool,
         key("recoverable", Boolean, Value("false"),
             "skip a fault unless the cluster has recovered from all earlier ones, so that every committed record \

@@ -31,8 +31,9 @@ section! {
         key("input", String, Words("none: it or `source` must be given"), "the topic that it reads");
     source: Option<RowSource> => row_source(&SOURCE),
         key("source", Either(&[String, NonEmpty(&String), Table(&SOURCE)]), Words("none"),
-            "instead of `input`, the ids that the service has accepted: a load, a query of a built-in database, or a \
-             command that prints JSON, CSV, a table or one id a line. Each is owed a result");
+            "instead of `input`, where to read the ids that the service has accepted: a load in `[[requests]]`, a \
+             query of a built-in database, or a command that prints JSON, CSV, a table or one id per line. Each id \
+             needs a result");
     outputs: Vec<String> => together(read_outputs, |outputs: &Vec<String>, written| {
         written.put_some("outputs", write_topics(outputs));
     }),
@@ -41,7 +42,7 @@ section! {
     sink: Option<RowSource> => row_source(&SINK),
         key("sink", Either(&[String, NonEmpty(&String), Table(&SINK)]), Words("none"),
             "what the service has stored or sent: a query of a built-in database, a stub, or a command that prints \
-             JSON, CSV, a table or one id a line. Each row is a result");
+             JSON, CSV, a table or one id per line. Each row is a result");
     dead_letters: Vec<String> => value(read_topics, |topics| write_topics(topics)),
         key("dead_letters", NonEmpty(&String), Words("none"),
             "the topics for inputs that it gives up on. A dead letter counts as a result, and need not be in order");
@@ -51,7 +52,7 @@ section! {
              a field of a JSON value (`json:order.id`). `contains` searches for the known ids instead");
     output_match: Option<Match> => value(|value| Match::read(value).map(Some), |matches| matches.as_ref().map(Match::write)),
         key("output_match", Form(&MATCH), Words("as `match`"),
-            "where a result has that id, if not in the same place. `json:NAME` also names a column of the sink");
+            "where the id is in a result, if that differs from `match`. `json:NAME` also names a column of the sink");
     guarantee: Guarantee => value(Guarantee::read, |guarantee| Some(text(&guarantee.to_string()))),
         key("guarantee", Word(&["at-least-once", "at-most-once", "exactly-once"]), Value("\"at-least-once\""),
             "how many results each input record must have");
@@ -66,24 +67,28 @@ section! {
              are ignored");
     filter: Option<Filter> => optional(Filter::read_checked, Filter::write),
         key("filter", Table(&FILTER), Words(
-            "none: every input needs a result"), "which inputs have a result; the others must have none");
+            "none: every input needs a result"),
+            "selects the inputs that must have a result; the others must have none");
     only_inputs: Option<Filter> => selection(),
         key("only_inputs", Table(&ONLY_INPUTS), Words("all"),
-            "which records or rows are inputs, where there are several kinds; the others are ignored");
+            "which records or rows count as inputs, if there are several kinds; the others are ignored");
     only_outputs: Option<Filter> => selection(),
-        key("only_outputs", Table(&ONLY_OUTPUTS), Words("all"), "the same for results");
+        key("only_outputs", Table(&ONLY_OUTPUTS), Words("all"),
+            "which records or rows count as results; the others are ignored");
     shared: Option<bool>,
         key("shared", Boolean, Words("false; always true with `contains`"),
-            "`outputs` and `sink` also hold what belongs to no input, such as rows that were there before");
+            "whether `outputs` and `sink` may also hold data that belongs to no input, such as rows that were there \
+             before");
     declined: Option<Vec<String>> => value(
         |value| value.texts().map(Some),
         |names: &Option<Vec<String>>| names.as_deref().map(texts),
     ),
         key("declined", List(&String), Words("assumed from names such as `orders-dlq` and `CANCELLED`"),
-            "the topics, tables and statuses in which an input that has no result may end for good");
+            "the topics, tables and statuses which show that the service has declined an input on purpose. Such an \
+             input needs no result");
     transient: Option<bool>,
         key("transient", Boolean, Words("assumed from the sink's command or query"),
-            "rows may leave the `sink` again, as those of a cache, a queue or an outbox do");
+            "whether rows may disappear from the `sink`, as they do from a cache, a queue or an outbox");
     aggregate: Option<Aggregate> => optional(Aggregate::read, Aggregate::write),
         key("aggregate", Table(&AGGREGATE), Words("none: only ids are compared"),
             "a count, a sum or the last value of the inputs that have the same `match`");

@@ -53,14 +53,14 @@ section! {
         key("record_size", Bytes(8, 100 << 20), Value("100"), "bytes of a record's value, at least 8");
     compression_ratio: Option<f64>,
         key("compression_ratio", Number(1.0, 20.0), Words("4, as for JSON"),
-            "about how many times smaller gzip and zstd make a full batch of these values; lz4 and snappy gain less, \
-             and so do small batches; 1 is incompressible");
+            "the approximate compression ratio of a full batch with gzip or zstd; 1 means incompressible. The ratio is \
+             lower with lz4 and snappy, and for small batches");
     value: Option<Template>,
         key("value", String, Words("`record_size` bytes that start with a binary marker"),
             "a template for values that real programs can parse, instead of `record_size`: `${id}` is the record's \
-             unique number, `${id:6}` the same with at least six digits, `${uuid}` the same as a UUID, \
-             `${key}` its key, `${time}` the time in epoch milliseconds, `${random}` a number from 0 to \
-             9999, and `$$` a dollar sign. Clients are then judged from the wire");
+             unique number, `${id:6}` the same with at least six digits, `${uuid}` the same as a UUID, `${key}` its \
+             key, `${time}` the time in epoch milliseconds, `${random}` a number from 0 to 9999, and `$$` a dollar \
+             sign. With a template, the checks see only the clients' requests and responses");
     values: Vec<Template> => together(read_values, |values: &Vec<Template>, written| {
         let quoted = values.iter().map(|value| quoted(&value.to_string()));
         written.put_some("values", (!values.is_empty()).then(|| list(quoted)));
@@ -74,15 +74,16 @@ section! {
         key("id_field", String, Words("none: the values are sent as they are"),
             "the field of those values that is replaced with the record's unique number: `order.id`");
     id_template: Option<Template>,
-        key("id_template", String, Words("`${id}`"), "the shape of that field where it is a string: `${uuid}`, `ORD-${id:6}`");
+        key("id_template", String, Words("`${id}`"),
+            "a template for the `id_field`, if that field is a string: `${uuid}`, `ORD-${id:6}`");
     other_ids: Vec<(String, Template)> => binding(template::read_named, |templates| named(templates)),
         key("other_ids", Strings, Value("{}"), "more fields like `id_field`, each with a template like `id_template`");
     envelopes: Option<Envelopes> => binding(|value| Some(Envelopes::read(value)), |all: &Option<Envelopes>| {
         all.as_ref().map(Envelopes::write)
     }),
         key("envelopes", Either(&[Boolean, Tables(&ENVELOPE)]), Words("false"),
-            "`true` if `values_file` has whole records with keys and headers, as `kcat -J` prints them; or keys and \
-             headers to use in turn with `values`");
+            "`true` if `values_file` has whole records with keys and headers, as `kcat -J` prints them. Alternatively, \
+             a list of keys and headers to use in turn with `values`");
     value_schema: Option<String>,
         key("value_schema", String, Words("none: values are sent as text"),
             "the name of a schema in `[[schemas]]`. Values are given as JSON, and sent in that schema's format with \
@@ -93,12 +94,13 @@ section! {
         key("key_schema", String, Words("none: keys are sent as text"), "like `value_schema`, for the keys");
     key_template: Option<Template>,
         key("key_template", String, Words("the drawn key as a JSON string"),
-            "the JSON that `key_schema` is given, as a template like `value`");
+            "the key as JSON, which is encoded with `key_schema`; a template like `value`");
     /// The key template and the serializer for `key_schema`, set once the schema is registered.
     key_serializer: Option<(Template, Serializer)> => derived(None);
     keys: RecordKeys => binding(RecordKeys::read_value, |keys| Some(keys.write_value())).or(default_keys(&topics, all)),
         key("keys", Either(&[Word(&["none"]), Table(&KEYS)]), Value("\"none\""),
-            "how keys are drawn; a compacted topic needs them, and defaults to 1,000 uniform ones");
+            "how keys are drawn; for a compacted topic, which needs keys, the default is 1,000 uniformly distributed \
+             keys");
     headers: u32,
         key("headers", Whole(0, 100), Value("0"),
             "how many headers each record has: `header-1`, `header-2`, …, with the record's number as their value");
@@ -116,13 +118,15 @@ section! {
             "slows the producers down while a consumer group lags");
     assumed_library: bool => flag(),
         key("assumed_library", Boolean, Value("false"),
-            "whether Java's client only stands in for an unknown library. A drill says so in its last line");
+            "whether the real client library is unknown, so that the Java client is assumed. `trial drill` says so in \
+             its last line");
     assumed_settings: bool => flag(),
         key("assumed_settings", Boolean, Value("false"),
-            "whether their library's defaults only stand in for unknown settings. A drill says so in its last line");
+            "whether the real settings are unknown, so that the library's defaults are assumed. `trial drill` says so \
+             in its last line");
     assumed_rate: bool => flag(),
         key("assumed_rate", Boolean, Value("false"),
-            "whether their rate is only an example. A drill does not judge capacity by it");
+            "whether their rate is only an example, which `trial drill` does not use to judge capacity");
     start: Duration,
         key("start", Duration, Value("\"0s\""), "when they begin");
     stop: Option<Duration>,
@@ -233,7 +237,8 @@ section! {
     }
 
     behind: Duration,
-        key("behind", PositiveDuration, Required, "event times: drawn uniformly, up to this long before the send");
+        key("behind", PositiveDuration, Required,
+            "each timestamp is a random event time, uniformly distributed up to this long before the send");
 }
 
 section! {

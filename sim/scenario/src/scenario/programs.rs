@@ -39,8 +39,8 @@ section! {
     database: Option<Database>
         => value(|value| Database::from_value(value).map(Some), |database| database.as_ref().map(Database::to_toml)),
         key("database", Either(&[Word(&DatabaseKind::NAMES), Table(&DATABASE)]), Words("none"),
-            "instead of a `command`: an installed server, which starts each trial on fresh state. With an `image`: \
-             the server that the image runs");
+            "instead of a `command`: an installed database server, which starts every trial with fresh state. With an \
+             `image`, this says which server the image runs");
     stub: Option<Stub> => value(|value| Stub::from_value(value).map(Some), |stub| stub.as_ref().map(Stub::to_toml)),
         key("stub", Either(&[Word(&StubKind::NAMES), Table(&STUB)]), Words("none"),
             "instead of a `command`: a built-in HTTP or mail server, which records what it receives");
@@ -55,7 +55,8 @@ section! {
     entrypoint: Option<Vec<String>> => value(|value| value.texts().map(Some), |words| words.as_deref().map(texts)),
         key("entrypoint", List(&String), Words("the image's"), "replaces the image's `ENTRYPOINT`, and drops its `CMD`");
     user: Option<String>,
-        key("user", String, Words("the image's"), "whom they run as in the image: `USER` or `USER:GROUP`, by name or id");
+        key("user", String, Words("the image's"),
+            "the user that they run as in the image: `USER` or `USER:GROUP`, by name or id");
     working_dir: Option<String>,
         key("working_dir", String, Words("the image's"), "the folder of the image that they start in");
     volumes: Vec<Volume> => value(container::read_volumes, |volumes| {
@@ -65,22 +66,23 @@ section! {
             "what is mounted in the image, as in Compose: `/data`, `NAME:/data` or `./FILE:/etc/app.conf:ro`");
     cache_first_start: Option<bool>,
         key("cache_first_start", Boolean, Words("yes for a `database` other than Redis, unless it has `depends_on`"),
-            "whether the image is run once, alone, until it is `ready`, and every trial begins with the files that \
-             it has written");
+            "whether to run the image alone once, until it is `ready`, and to start every trial from the files that it \
+             wrote");
     first_start_clock: Option<u64>,
         key("first_start_clock", Whole(0, super::YEAR_2200_MS), Words("`wall_clock`"),
             "an earlier `wall_clock` for the cached first start, so that scenarios of different dates share it");
     zone: Option<String>,
         key("zone", String, Words("none: outside all zones"), "the zone that they run in, from `cluster.zones`");
     restart: Option<Restart> => value(|value| Restart::read(value).map(Some), |restart| restart.map(Restart::write)),
-        key("restart", Word(&["never", "on-failure", "always"]), Words("`never`, but `on-failure` under derived faults"),
+        key("restart", Word(&["never", "on-failure", "always"]),
+            Words("`never`, but `on-failure` under the faults that a hunt derives"),
             "whether an instance that exits by itself is started again, after 1 s and up to 16 s if it keeps exiting");
     ready: Option<Ready> => value(|value| Ready::read(value).map(Some), |ready| ready.as_ref().map(Ready::write))
         .or(default_ready(image.as_ref(), database.as_ref(), stub.as_ref())),
         key("ready", Either(&[String, NonEmpty(&String), Table(&READY)]), Words("nothing waits for it, unless it is a `database` or a `stub`"),
-            "how Trial tells that an instance is ready: a command that then succeeds, or a table with an event to \
-             wait for. Producers, faults, the scenario's `command` and its `duration` begin when all instances are \
-             ready");
+            "how Trial tells that an instance is ready: a command that succeeds once it is ready, or a table with an \
+             event to wait for. Producers, faults, the scenario's `command` and its `duration` begin when all \
+             instances are ready");
     env: Vec<(String, String)> => value(read_variables, |variables| named(variables)),
         key("env", Strings, Value("{}"),
             "environment variables. `${NAME}` in a value stands for one of Trial's variables, or an inherited one");
@@ -91,28 +93,30 @@ section! {
         key("aliases", List(&Form(&HOST_NAME)), Value("[]"), "their host names in virtual time, besides `name`");
     ports: Vec<(u16, u16)> => value(hosts::read_ports, |ports| hosts::write_ports(ports)),
         key("ports", List(&Form(&hosts::PORT_MAPPING)), Value("[]"),
-            "in virtual time, the ports of `localhost` and `host.docker.internal` that lead to theirs, as in Compose");
+            "in virtual time, their published ports on `localhost` and `host.docker.internal`, as in Compose");
     stops_with_load: bool => flag(),
         key("stops_with_load", Boolean, Value("false"),
-            "they make up inputs without end, and get SIGTERM after `duration` so that the others can catch up");
+            "set it to true for programs that generate inputs endlessly. They get SIGTERM after `duration`, so that \
+             the other programs can catch up");
     killable: Option<bool>,
         key("killable", Boolean, Words("yes, except for load generators and servers that keep nothing on disk"),
-            "whether derived faults may kill and stop them");
+            "whether the faults that `trial hunt --exec` derives may kill and stop them");
     durable: Option<bool>,
         key("durable", Boolean, Words("yes for services that write state, and for databases that sync each commit"),
-            "whether derived faults may cut their power and make their disks fail");
+            "whether the faults that `trial hunt --exec` derives may cut their power and make their disks fail");
     loses_names: bool => flag(),
         key("loses_names", Boolean, Value("false"),
             "a power loss may also undo the creation, renaming or removal of a file, unless a sync has followed it");
     auto_da_alloc: Option<bool>,
-        key("auto_da_alloc", Boolean, Words("false, but true under derived faults"),
-            "after a power loss, a file that was replaced by a rename or a truncation is the old or the new one, as on ext4");
+        key("auto_da_alloc", Boolean, Words("false, but true under the faults that a hunt derives"),
+            "after a power loss, a file that was replaced by a rename or a truncation has either its old or its new \
+             contents, as on ext4");
     cores: Option<u32>,
-        key("cores", Whole(1, 64), Words("1, but 4 under some derived faults"),
+        key("cores", Whole(1, 64), Words("1, but 4 under some of the faults that a hunt derives"),
             "in virtual time, how many cores they see, which sizes thread pools. Threads still run one at a time");
     capture: bool => flag(),
         key("capture", Boolean, Value("false"),
-            "in virtual time, keep the bytes that they exchange with other programs, passwords included, beside their logs");
+            "in virtual time, save their traffic with other programs next to their logs, including any passwords");
     /// Whether this is the load generator that Trial adds to send the scenario's `requests`.
     is_load: bool => derived(false);
 }

@@ -19,12 +19,12 @@ section! {
 
     user: Option<String>,
         key("user", String, Words("any"),
-            "the user that it is for, or `<default>` for each one without a quota; clients without a login, and so all \
-             simulated ones without `[authorizer]`, are `ANONYMOUS`");
+            "the user that the quota applies to, or `<default>` for each user without a quota. Clients that do not log \
+             in are `ANONYMOUS`; without `[authorizer]`, so are all simulated clients");
     client_id: Option<String>,
         key("client_id", String, Words("any"),
-            "the `client.id` that it is for, or `<default>` for each one without a quota; simulated clients are `producer` \
-             and `consumer` unless they set one");
+            "the `client.id` that the quota applies to, or `<default>` for each id without a quota. Simulated clients \
+             have the id `producer` or `consumer` unless they set one");
     producer_byte_rate: Option<u64>,
         key("producer_byte_rate", Bandwidth, Words("no limit"), "how much its clients together may produce to each broker");
     consumer_byte_rate: Option<u64>,

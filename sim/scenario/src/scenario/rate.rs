@@ -22,7 +22,8 @@ section! {
     at: Duration,
         key("at", Duration, Required, "when it begins");
     rate: f64,
-        key("rate", Number(0.0, MAX_RATE), Required, "the new rate: records per second and producer, or requests per second");
+        key("rate", Number(0.0, MAX_RATE), Required,
+            "the new rate: records per second for each producer, or requests per second");
     over: Option<Duration>,
         key("over", PositiveDuration, Words("none: at once"),
             "the length of a linear ramp to the new rate; a later step or ramp interrupts it");

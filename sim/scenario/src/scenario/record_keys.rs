@@ -30,10 +30,11 @@ section! {
             "for `hot`: the share of all records that the one hot key gets, 0 to 1");
     strategy: KeyStrategy => together(KeyStrategy::read, KeyStrategy::write),
         key("salted", Whole(1, 1_000_000), Words("none: the key as it is"),
-            "adds a random number below this to each key, so that a hot key spreads and loses its order"),
+            "adds a random number below this to each key. A hot key then spreads over partitions, and its records lose \
+             their order"),
         key("compound", Whole(1, 1_000_000), Words("none: the key as it is"),
-            "adds a second field with this many values to each key, so that a hot key spreads and each pair keeps \
-             its order");
+            "adds a second field with this many values to each key. A hot key then spreads over partitions, and \
+             records with the same key and field keep their order");
     start: Option<Duration>,
         key("start", Duration, Words("from the beginning"),
             "for `hot`: when the key becomes hot; until then keys are uniform");

@@ -51,12 +51,12 @@ section! {
         |statuses: &Vec<u16>| (!statuses.is_empty()).then(|| list(statuses.iter().map(u16::to_string))),
     ),
         key("accept", List(&Whole(200, 599)), Words("200 to 299, and also 301 to 303 without a `rate`"),
-            "the statuses with which the service accepts it");
+            "the status codes that mean that the service has accepted the request");
     timeout: Duration,
         key("timeout", PositiveDuration, Value("\"15s\""), "how long to wait for a response");
     before_each: bool => flag(),
         key("before_each", Boolean, Value("false"),
-            "instead of once, send it before each request of the next load, with the same `${id}`");
+            "instead of once, send it before each request of the next entry that has a `rate`, with the same `${id}`");
     rate: Option<f64>,
         key("rate", Number(0.0, 100_000.0), Words("none: it is sent once"), "requests per second, evenly spaced");
     schedule: Vec<RateChange> => value(rate::read, |changes| rate::write(changes)),

@@ -27,9 +27,13 @@ const FIELD: Key = key(
 const PROGRAM: Key = optional(
     "program",
     Type::String,
-    "the program in whose first instance's container `command` runs, with its `env`",
+    "the name of a program. `command` runs in the container of its first instance, with its `env`",
 );
-const COMMAND: Key = optional("command", NAMES, "the command that prints the rows there");
+const COMMAND: Key = optional(
+    "command",
+    NAMES,
+    "the command that prints the rows, which runs in the container of `program`",
+);
 /// A placeholder for a command that Trial supplies itself.
 pub(super) static BUILT_IN: Command = Command::Shell(String::new());
 const OF_DATABASES: &[&str] = &["name", "query", "collection", "keys", "field"];
@@ -38,7 +42,7 @@ const ONE_STORE: Rule = Rule::Excludes("collection", &["keys"]);
 
 pub(super) const SOURCE: Section = Section {
     name: "pipelines.source",
-    meaning: "a load, a database or a container that has the ids which the service has accepted",
+    meaning: "where to read the ids that the service has accepted: an HTTP load, a database or a container",
     rules: &[
         Rule::ExactlyOne(&["database", "requests", "program"]),
         Rule::Excludes("program", &["id", "name", "query", "collection", "keys", "field"]),
@@ -53,7 +57,7 @@ pub(super) const SOURCE: Section = Section {
         key(
             "id",
             Type::String,
-            Words("its first capture, or else its first word with `${id}` or `${uuid}`"),
+            Words("the request's first `capture`, or else its first word that contains `${id}` or `${uuid}`"),
             "a template for the id of each of those requests",
         ),
         DATABASE,

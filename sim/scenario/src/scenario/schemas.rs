@@ -23,10 +23,12 @@ section! {
     }
 
     subject: String,
-        key("subject", String, Required, "its subject, usually `TOPIC-value`; schemas with one subject are its versions");
+        key("subject", String, Required,
+            "its subject, usually `TOPIC-value`; schemas with the same subject are versions of it");
     name: String => plain().or(subject.clone()),
         key("name", String, Words("its subject"),
-            "what producers and `references` call it; of several with one name, they mean the last");
+            "the name by which producers and `references` refer to it; if several schemas share a name, the last one \
+             is used");
     /// Loading a scenario replaces this field with `text`.
     file: Option<String>,
         key("file", String, Words("none: it or `text` must be given"), "the schema's file, relative to this file");

@@ -83,7 +83,7 @@ section! {
         key("max_reauth", PositiveDuration, Words("none: only a token's expiry ends a session"),
             "how long a SASL session lasts unless its client authenticates again: Kafka's `connections.max.reauth.ms`");
     users: Vec<User> => tables(|table| Some(User::read(table)), User::write),
-        key("users", Tables(&USER), Value("[]"), "who can log in; at most 100");
+        key("users", Tables(&USER), Value("[]"), "the users who can log in; at most 100");
 }
 
 fn read_mechanisms(value: &Value<'_>) -> Option<Vec<Mechanism>> {
@@ -121,7 +121,8 @@ section! {
         key("name", String, Required, "the SASL user name, the subject of tokens, and the certificate's common name");
     password_env: Option<String>,
         key("password_env", String, Words("none: Trial generates the password"),
-            "the environment variable with the password; if it is not set, Trial generates one and sets it for programs");
+            "the environment variable with the password; if the variable is not set, Trial generates a password and \
+             passes it to programs in that variable");
 }
 
 impl User {

@@ -28,8 +28,9 @@ section! {
         key("name", Form(&TOPIC_NAME), Required, "its name");
     replicas: Vec<Vec<u32>> => replicas::binding(cluster),
         key("replicas", List(&NonEmpty(&BROKER_ID)), Words("the controller places them"),
-            "the brokers of each partition, the preferred leader first. It gives the defaults of `partitions` and \
-             `replication_factor`. Further partitions repeat the list, and further replicas go to other racks if possible");
+            "the brokers of each partition, the preferred leader first. `partitions` and `replication_factor` default \
+             to the sizes of these lists. With more partitions, the assignment repeats; extra replicas go to other \
+             racks if possible");
     partitions: u32 => plain().or(if replicas.is_empty() { cluster.config.num_partitions } else { replicas.len() as u32 }),
         key("partitions", Whole(1, 10_000), Words("the brokers' `num.partitions`, which is 1"), "how many partitions");
     replication_factor: u16 => together(
@@ -37,7 +38,8 @@ section! {
         |factor, written| written.put("replication_factor", factor),
     ),
         key("replication_factor", Whole(1, 1_000),
-            Words("a stated `default.replication.factor`, or else 3, or the number of brokers if smaller"),
+            Words("`default.replication.factor` if it is set; otherwise 3, or the number of brokers if that is \
+                smaller"),
             "how many replicas each partition has");
     config: TopicConfig => settings(cluster.config.topic_defaults()),
         key("config", Settings(&TOPIC_SETTINGS), Value("{}"), "its settings");
@@ -83,7 +85,8 @@ section! {
         key("replicas", List(&NonEmpty(&BROKER_ID)), Words("the controller places them"),
             "the brokers of each partition, as for other topics");
     config: TopicConfig => settings(created_by_broker(&name, cluster).config),
-        key("config", Settings(&TOPIC_SETTINGS), Value("{}"), "its settings, over those that a broker would give it");
+        key("config", Settings(&TOPIC_SETTINGS), Value("{}"),
+            "its settings, which override those that a broker would give it");
 }
 
 impl InternalTopic {

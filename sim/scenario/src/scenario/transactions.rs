@@ -30,7 +30,8 @@ section! {
         |id| Some(text(if *id == TransactionalIds::Random { "random" } else { "stable" })),
     ),
         key("id", Word(&["stable", "random"]), Value("\"stable\""),
-            "whether a program keeps its `transactional.id` over restarts; a `random` one fences no predecessor");
+            "whether a program keeps its `transactional.id` over restarts; with a `random` id, a restarted program \
+             does not fence its earlier instance");
     on_fenced: OnFenced => value(
         |value| Some(if value.word()? == "stop" { OnFenced::Stop } else { OnFenced::Reinitialize }),
         |action| Some(text(if *action == OnFenced::Stop { "stop" } else { "reinitialize" })),

@@ -56,14 +56,16 @@ section! {
         |value| Some(Some(Autoscale::read(&value.table()?))),
         |autoscale: &Option<Autoscale>| Some(autoscale.as_ref()?.write().inline()),
     ),
-        key("autoscale", Table(&AUTOSCALE), Words("none"), "scales them with their lag");
+        key("autoscale", Table(&AUTOSCALE), Words("none"), "scales the workers by their group's lag, as KEDA does");
     count: u32 => plain().or(autoscale.as_ref().map_or(1, |autoscale| autoscale.min_replica_count.max(1))),
-        key("count", Whole(1, 1_000), Value("1"), "how many; with `autoscale`, at first, and at least its minimum");
+        key("count", Whole(1, 1_000), Value("1"),
+            "how many; with `autoscale`, the initial number, which is at least `minReplicaCount`");
     zone: Option<String>,
         key("zone", String, Words("none: outside all zones"), "the zone that they run in, from `cluster.zones`");
     assumed_library: bool => flag(),
         key("assumed_library", Boolean, Value("false"),
-            "whether Java's client only stands in for an unknown library. A drill says so in its last line");
+            "whether the real client library is unknown, so that the Java client is assumed. `trial drill` says so in \
+             its last line");
     group: String => plain().or(name.clone()),
         key("group", String, Words("their name"), "the consumer group or share group");
     share: Option<ShareMember> => value(
@@ -75,7 +77,7 @@ section! {
              says when they send the acknowledgements; `auto` sends them with the next poll");
     pattern: Option<String>,
         key("pattern", String, Words("none: it or `topics` must be given"),
-            "a regular expression (RE2) over whole names of topics that they subscribe to, instead of `topics`: \
+            "instead of `topics`, subscribes to the topics whose whole name matches this regular expression (RE2): \
              `orders-.*`");
     /// The subscribed topics. With a `pattern`, the scenario's topics that match it.
     topics: Vec<String> => together(
@@ -108,14 +110,14 @@ section! {
     commit: CommitMode => together(read_commit, CommitMode::write),
         key("commit", Word(&["before", "after", "async", "auto", "async-pool", "transaction", "none"]), Value("\"after\""),
             "when offsets are committed: `before` processing, `after` it, `async` (after it, without waiting for the \
-             response), `auto` (by `enable.auto.commit`), `async-pool` (on a timer, while tasks are still \
-             processing), `transaction` (atomically with the records sent) or `none`. The default follows a stated \
-             `enable.auto.commit`, and is `auto` for most libraries other than `java`"),
+             response), `auto` (by `enable.auto.commit`), `async-pool` (on a timer, while tasks are still processing), \
+             `transaction` (atomically with the records sent) or `none`. If `enable.auto.commit` is set, the default \
+             follows it. Most libraries other than `java` default to `auto`"),
         key("tasks", Whole(1, 10_000), Value("8"), "for `async-pool`: how many records are processed at once");
     commit_last_record: bool => flag(),
         key("commit_last_record", Boolean, Value("false"),
             "for `before`, `after` and `async`: whether they commit the last record's offset + 1 instead of the \
-             consumer's position, which is also past transaction markers and aborted records");
+             consumer's position. Only the position moves past transaction markers and aborted records");
     /// Set if and only if `commit` is [`CommitMode::Transaction`].
     transactions: Option<Transactions> => transactions::binding(true, commit == CommitMode::Transaction),
         key("transactions", Table(&transactions::OF_WORKERS), Words("one every 100 ms"),

@@ -26,11 +26,11 @@ section! {
     topic: String,
         key("topic", String, Required, "its name");
     records: u64,
-        key("records", Whole(1, u64::MAX), Required, "the lag");
+        key("records", Whole(1, u64::MAX), Required, "the lag, in records");
     partitions: u32,
-        key("partitions", Whole(1, u32::MAX as u64), Required, "how many the topic has");
+        key("partitions", Whole(1, u32::MAX as u64), Required, "how many partitions the topic has");
     members: u32,
-        key("members", Whole(0, u32::MAX as u64), Required, "how many read it");
+        key("members", Whole(0, u32::MAX as u64), Required, "how many members of the group read the topic");
 }
 
 impl Described {

@@ -44,10 +44,12 @@ section! {
     risks: Vec<String> => sentences(),
         key("risks", List(&String), Value("[]"), "the deployment's weaknesses that no trial can show, in short sentences");
     disks: Vec<DescribedDisk> => entries(DescribedDisk::read, DescribedDisk::write),
-        key("disks", Tables(&DESCRIBED_DISK), Value("[]"), "the storage of each broker of which anything is known");
+        key("disks", Tables(&DESCRIBED_DISK), Value("[]"), "the storage of each broker, as far as it is known");
     topics: Vec<DescribedTopic> => entries(DescribedTopic::read, DescribedTopic::write),
         key("topics", Tables(&DESCRIBED_TOPIC), Value("[]"),
-            "the topics that are degraded, have observers or a known size, or are not simulated with all their partitions");
+            "details of the running cluster's topics. A topic is listed if it has offline or under-replicated \
+             partitions, Confluent observers (replicas outside the ISR) or a known size, or if not all of its \
+             partitions are simulated");
     groups: Vec<DescribedGroup> => entries(DescribedGroup::read, DescribedGroup::write),
         key("groups", Tables(&DESCRIBED_GROUP), Value("[]"), "the consumer groups that are not simulated");
     lags: Vec<Lag> => entries(Lag::read, Lag::write),
@@ -55,9 +57,13 @@ section! {
     throttles: Vec<Throttle> => entries(Throttle::read, Throttle::write),
         key("throttles", Tables(&THROTTLE), Value("[]"), "the replication throttles that are set");
     origins: Vec<Origin> => entries(Origin::read, Origin::write),
-        key("origins", Tables(&ORIGIN), Value("[]"), "where the values came from. A value without an entry counts as stated");
+        key("origins", Tables(&ORIGIN), Value("[]"),
+            "where the scenario's values came from. A value without an entry counts as set explicitly in an imported \
+             file");
     zookeeper: bool => flag(),
-        key("zookeeper", Boolean, Value("false"), "whether ZooKeeper holds the metadata, so that cures name its settings");
+        key("zookeeper", Boolean, Value("false"),
+            "whether ZooKeeper holds the metadata, so that the changes that a drill proposes use the ZooKeeper \
+             settings");
     strimzi: Option<Strimzi> => optional(Strimzi::read, Strimzi::write),
         key("strimzi", Table(&STRIMZI), Words("none"), "the names of the cluster's Strimzi resources");
     imported: Option<Imported> => optional(Imported::read, Imported::write),
@@ -74,9 +80,9 @@ section! {
     }
 
     broker: Option<u32>,
-        key("broker", BROKER_ID, Words("none"), "the broker that has it");
+        key("broker", BROKER_ID, Words("none"), "the broker on which the throttle is set");
     topic: Option<String>,
-        key("topic", String, Words("none"), "the topic that has it");
+        key("topic", String, Words("none"), "the topic on which the throttle is set");
     setting: String,
         key("setting", String, Required, "its name");
     value: String,
@@ -96,10 +102,10 @@ section! {
         key("name", String, Required, "its name");
     like: Option<String>,
         key("like", String, Words("none: it is simulated itself"),
-            "the entry of `[[topics]]` that has its settings and replication factor");
+            "the entry of `[[topics]]` that represents this topic, with the same settings and replication factor");
     replicas: Vec<Vec<u32>> => brokers_by_partition(),
         key("replicas", Form(&BROKERS_BY_PARTITION), Words("as in its entry of `[[topics]]`, or unknown"),
-            "the replicas of every partition, without observers");
+            "the replicas of every partition, except those in `observers`");
     partitions: Option<u32>,
         key("partitions", Whole(1, 2_147_483_647), Words("as many as `replicas` has"),
             "how many partitions it has, if their replicas are unknown");
@@ -114,7 +120,8 @@ section! {
         key("observers", Form(&BROKERS_BY_PARTITION), Words("none"),
             "the observers of every partition: Confluent's replicas that stay out of the ISR");
     size: Option<u64>,
-        key("size", Bytes(0, u64::MAX), Words("unknown"), "the size of one replica of each of its partitions, together");
+        key("size", Bytes(0, u64::MAX), Words("unknown"),
+            "the topic's total size, counting one replica of each partition");
     reassigning: bool => flag(),
         key("reassigning", Boolean, Value("false"), "whether one of its partitions is being reassigned");
 }
@@ -131,7 +138,8 @@ section! {
     name: String,
         key("name", String, Required, "its id");
     like: String,
-        key("like", String, Required, "a simulated group that has such members");
+        key("like", String, Required,
+            "the simulated group that represents it, because its members are of the same kind");
     topics: Vec<String> => strings(),
         key("topics", List(&String), Value("[]"), "the topics that it reads");
 }
@@ -186,7 +194,7 @@ section! {
         |value| read_variables(value).map(BTreeMap::from_iter),
         |topics: &BTreeMap<String, String>| named(&Vec::from_iter(topics.clone())),
     ),
-        key("topics", Strings, Value("{}"), "by topic, the name of its `KafkaTopic` resource");
+        key("topics", Strings, Value("{}"), "the name of each topic's `KafkaTopic` resource, by topic name");
 }
 
 impl Described {

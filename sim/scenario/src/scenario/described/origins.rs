@@ -50,18 +50,21 @@ section! {
     topic: Option<String>,
         key("topic", String, Words("none"), "the topic that has the value");
     producer: Option<String>,
-        key("producer", String, Words("none"), "the entry of `[[producers]]` that has it");
+        key("producer", String, Words("none"), "the entry of `[[producers]]` that has the value");
     consumer: Option<String>,
-        key("consumer", String, Words("none"), "the entry of `[[workers]]` that has it");
+        key("consumer", String, Words("none"), "the entry of `[[workers]]` that has the value");
     setting: Option<String>,
-        key("setting", String, Words("all that have no entry"),
-            "its name in the scenario: a setting, `replication_factor`, `count`, or `name` for a topic that is made up");
+        key("setting", String, Words("all keys without an entry of their own"),
+            "the value's key in the scenario: a Kafka setting, `replication_factor`, `count`, or `name` for a topic \
+             that the import made up");
     how: Provenance,
-        key("how", Word(PROVENANCES), Required, "how the import learned it");
+        key("how", Word(PROVENANCES), Required,
+            "how the import learned the value: from a file (`stated`), from a default (`inherited`), from a related \
+             setting (`translated`), or by a guess (`assumed`)");
     at: Option<String>,
-        key("at", String, Words("none"), "its file, with the line or the part");
+        key("at", String, Words("none"), "the file that the value came from, with its line or section");
     name: Option<String>,
-        key("name", String, Words("that of the setting"), "its name in that file");
+        key("name", String, Words("that of the setting"), "the setting's name in that file");
 }
 
 section! {
@@ -74,7 +77,7 @@ section! {
     }
 
     folder: String,
-        key("folder", String, Value("\".\""), "the folder in which the import ran, from that of the scenario");
+        key("folder", String, Value("\".\""), "the folder in which the import ran, relative to the scenario's folder");
     files: Vec<String> => strings(),
         key("files", List(&String), Value("[]"), "the files, as `--from` takes them");
     profiles: Vec<String> => strings(),

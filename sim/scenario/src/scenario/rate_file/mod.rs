@@ -41,20 +41,21 @@ section! {
         key("path", String, Required, "the file, relative to this one");
     series: Selection => value(Selection::read, Selection::write),
         key("series", Either(&[Word(&[ALL]), NonEmpty(&String)]), Words("the only one in the file"),
-            "the series that are added up, each by the header of its column or by a label of its rows");
+            "the time series to add up, each named by its column header or by the label of its rows");
     per: Duration,
-        key("per", PositiveDuration, Value("\"1s\""), "the values are records in this time: `\"1m\"` for sums per minute");
+        key("per", PositiveDuration, Value("\"1s\""),
+            "the unit of time of the values: `\"1m\"` if they are records per minute");
     scale: f64,
         key("scale", Number(0.0, MAX_RATE), Value("1"), "every value is multiplied by this");
     over: Option<Duration>,
         key("over", PositiveDuration, Words("from the producers' `start` to their `stop`"),
-            "the simulated time in which the whole file is played");
+            "how much simulated time it takes to play the whole file");
     decimal: Option<String> => value(word, |word| word.as_deref().map(text)),
         key("decimal", Word(&["point", "comma"]), Words("as the values show"),
-            "the decimal separator, if values such as `1,234` leave it open");
+            "the decimal separator, if values such as `1,234` are ambiguous");
     dates: Option<String> => value(word, |word| word.as_deref().map(text)),
         key("dates", Word(&["day-first", "month-first"]), Words("as the dates show"),
-            "how to read dates such as `01/02/2024`, if it matters and they leave it open");
+            "how to read dates such as `01/02/2024`, if they are ambiguous and the order matters");
 }
 
 fn word(value: &Value<'_>) -> Option<Option<String>> {
