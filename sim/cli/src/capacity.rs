@@ -38,7 +38,6 @@ struct Design {
     scenario: Scenario,
 }
 
-/// One line of `--json` output.
 #[derive(Serialize)]
 struct Line<'a> {
     scenario: &'a str,
@@ -62,7 +61,6 @@ struct Held {
     first_miss: Option<(u64, String)>,
 }
 
-/// The result of a search.
 struct SearchResult {
     /// The trials of the search, sorted by rate.
     points: Vec<Point>,

@@ -28,6 +28,7 @@ use crate::printer::Printer;
 use crate::progress::Progress;
 use crate::publish::Publish;
 use crate::shard::Shard;
+use crate::trial::plain_engine;
 use crate::watchdog::Watchdog;
 use crate::{Host, wall_clock};
 
@@ -159,7 +160,6 @@ impl Trials<'_> {
         let watchdog = Watchdog::new(self.args.wall_limit);
         let engine = Engine {
             scenarios: scenarios.clone(),
-            executor: &self.host.simulator,
             around: &|job, execute| {
                 let watched = watchdog.watch(scenarios[job.scenario], job.seed, false);
                 // Recording the timeline would double the cost of a trial, and a replay can record it later.
@@ -169,14 +169,7 @@ impl Trials<'_> {
                     ..job.options()
                 })
             },
-            evidence: |_| String::new(),
-            threads: threads(self.args.jobs),
-            store: self.store,
-            per_signature: 0,
-            at_most: 0,
-            keeps_expected: false,
-            keeps_all: false,
-            is_last: &|_, _| false,
+            ..plain_engine(&self.host.simulator, self.store, threads(self.args.jobs))
         };
         if purpose == Purpose::Layout {
             return each(0, &engine.executor.outcome(scenarios[0], self.seed, Wanted::files()));
@@ -220,13 +213,8 @@ fn merged(args: &MergeArgs) -> Result<Results, PlanError> {
         .filter(|folder| args.shards.is_none() || is_drill(folder))
     {
         let shard = Results::load(folder).map_err(refusal)?;
-        trials.extend(
-            shard
-                .rows
-                .iter()
-                .flat_map(|row| row.folders())
-                .map(|trial| (folder, trial.clone())),
-        );
+        let kept = shard.rows.iter().flat_map(|row| row.folders());
+        trials.extend(kept.map(|trial| (folder, trial.clone())));
         match &mut combined {
             Some(combined) => combined.merge(shard, folder).map_err(refusal)?,
             None => combined = Some(shard),

@@ -40,7 +40,6 @@ Exit codes:
   64  usage or scenario error
   70  internal error, or a failed write";
 
-    /// The exit code of a verdict.
     pub(crate) fn of(verdict: Word) -> Exit {
         match verdict {
             Word::Pass | Word::Allowed | Word::Found => Exit::AsExpected,

@@ -25,7 +25,6 @@ enum Matcher {
     Check(Check),
 }
 
-/// An error from parsing a filter.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum FilterError {
     /// The filter is empty, or has nothing after `!`.

@@ -23,6 +23,7 @@ use crate::printer::Printer;
 use crate::progress::Progress;
 use crate::publish::Publish;
 use crate::shard::Shard;
+use crate::trial::plain_engine;
 use crate::watchdog::Watchdog;
 use crate::{Host, wall_clock};
 
@@ -56,20 +57,13 @@ fn run(args: &MutateArgs, host: &Host, printer: &mut Printer) -> Result<Exit, Pl
         }
         let engine = Engine {
             scenarios: vec![scenario],
-            executor: &host.simulator,
             around: &|job, execute| {
                 let watched = watchdog.watch(scenario, job.seed, false);
                 let gauge = Some(&*watched.gauge);
                 execute(Wanted { gauge, ..job.options() })
             },
-            evidence: |_| String::new(),
-            threads: plan::threads(args.jobs),
-            store: &store,
-            per_signature: 0,
-            at_most: 0,
-            keeps_expected: false,
-            keeps_all: false,
             is_last: &|_, outcome| !outcome.judgement.word.is_as_expected(),
+            ..plain_engine(&host.simulator, &store, plan::threads(args.jobs))
         };
         let jobs = seeds.map(|seed| Job { seed, ..Job::default() });
         let swept = engine.sweep(vec![Counters::default()], jobs, |_, finished, _| {

@@ -11,6 +11,7 @@ use sim_runner::trial::Outcome;
 use sim_scenario::scenario::Failure;
 
 use super::exit::Exit;
+use super::recorded::is_same_trial;
 
 /// Limits how many seeds are tried as replacements, because a fix may have removed the target of a fault for all seeds.
 const ATTEMPTS_PER_SEED: u64 = 4;
@@ -39,7 +40,7 @@ impl Nearby {
 
     /// Whether the finding's own seed has produced a different trial from the recorded one.
     pub fn is_needed(failure: &Failure, outcome: &Outcome) -> bool {
-        outcome.judgement.word != Word::Error && failure.digest != format!("{:016x}", outcome.digest)
+        outcome.judgement.word != Word::Error && !is_same_trial(failure, outcome)
     }
 
     /// Tries `count` seeds. A short fault can miss its target, so another seed replaces each one that tested nothing.
@@ -101,8 +102,7 @@ impl fmt::Display for Nearby {
 
 #[cfg(test)]
 mod tests {
-    use sim_runner::trial as runner;
-    use sim_runner::trial::{Wanted, on_fresh_thread};
+    use sim_runner::trial::{self, Wanted, on_fresh_thread};
     use sim_scenario::scenario::parse::parse;
 
     use super::*;
@@ -113,7 +113,7 @@ mod tests {
         let scenario = parse("paused", "paused.toml", text).unwrap().scenario;
         let run = |hits: fn(u64) -> bool| {
             let nearby = Nearby::run(&Failure::blank(), 2, 1, |seed| {
-                let mut outcome = on_fresh_thread(|| runner::run(&scenario, *seed, Wanted::default()));
+                let mut outcome = on_fresh_thread(|| trial::run(&scenario, *seed, Wanted::default()));
                 if !hits(*seed) {
                     outcome.idle_faults.push("pause".to_owned());
                 }

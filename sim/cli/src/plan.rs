@@ -101,7 +101,6 @@ impl RunPlan {
         self.mode == Mode::One && self.scenarios.len() <= 1
     }
 
-    /// The total number of trials.
     pub fn trials(&self) -> u64 {
         self.scenarios
             .iter()
@@ -417,7 +416,6 @@ fn sweep_plan(selected: Vec<Loaded>, (mode, seeds): Seeds, args: &SweepArgs, out
     }
 }
 
-/// The scenarios that the filters select.
 pub fn selected(mut scenarios: Vec<Loaded>, filters: &[Filter]) -> Result<Vec<Loaded>, PlanError> {
     let names: Vec<String> = scenarios.iter().map(|loaded| loaded.scenario.name.clone()).collect();
     scenarios.retain(|loaded| selects(filters, &loaded.scenario));
@@ -469,7 +467,7 @@ pub fn needs_exec(scenario: &Scenario) -> bool {
 
 /// Reads a file for `--exec`.
 pub fn load_to_exec(path: &Path, command: &[OsString], overrides: &Overrides) -> Result<Loaded, PlanError> {
-    let loaded = programs::load_virtual(path, command, &overrides.assignments)?;
+    let loaded = programs::load_in(Time::Virtual, path, command, &overrides.assignments)?;
     if programs::time_of(path, &overrides.assignments) == Some(Time::Real) {
         return Err(PlanError::RealTime(loaded.scenario.name));
     }
@@ -519,7 +517,6 @@ pub fn variable_seed(variable: Option<&str>) -> Result<Option<Seed>, PlanError> 
     }
 }
 
-/// The range that contains only this seed.
 fn only(Seed(seed): Seed) -> Range<u64> {
     seed..seed + 1
 }

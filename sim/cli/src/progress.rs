@@ -18,7 +18,6 @@ use super::printer::Printer;
 /// The interval between progress lines when there is no terminal.
 const LINE_EVERY: Duration = Duration::from_secs(10);
 
-/// The progress of one run.
 pub struct Progress {
     shown: Shown,
     /// The text at the start of each line.
@@ -74,7 +73,6 @@ impl Progress {
         }
     }
 
-    /// Counts a finished trial.
     pub fn trial(&mut self, scenario: &str, outcome: &Outcome, wall: Duration) {
         self.done += 1;
         self.failed += u64::from(!outcome.judgement.word.is_as_expected());

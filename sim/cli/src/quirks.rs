@@ -29,6 +29,7 @@ const CHECK_WIDTH: usize = 32;
 const MAX_NAMED: usize = 3;
 
 /// The result of one round: trials with successive seeds, until the quirk's check is violated.
+#[derive(Default)]
 struct Round {
     /// The number of trials until the check was violated. `None` if it never was.
     trials: Option<u64>,
@@ -177,9 +178,7 @@ mod tests {
     fn rounds_that_a_quirk_survived_count_as_the_longest() {
         let rounds = [Some(2), None, None].map(|trials| Round {
             trials,
-            others: BTreeSet::new(),
-            errors: 0,
-            also: Vec::new(),
+            ..Round::default()
         });
         let (line, is_found) = row(&QUIRK_CHECKS[0], &rounds);
         assert!(!is_found && line.contains(">200  >200  SURVIVED"), "{line}");
@@ -189,9 +188,8 @@ mod tests {
     fn a_row_names_the_most_frequent_of_the_other_checks() {
         let round = |also: &[Check]| Round {
             trials: Some(1),
-            others: BTreeSet::new(),
-            errors: 0,
             also: also.to_vec(),
+            ..Round::default()
         };
         let checks = [Check::R6, Check::R3, Check::R2, Check::R1];
         for (count, end) in [(0, " 1"), (1, "with it: R6"), (4, "with it: R6, R3, R2 +1")] {

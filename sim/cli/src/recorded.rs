@@ -14,7 +14,7 @@ use super::nearby::Nearby;
 /// schedule.
 const PASSES_FOR_A_FIX: usize = 4;
 
-fn is_same_trial(failure: &Failure, outcome: &Outcome) -> bool {
+pub fn is_same_trial(failure: &Failure, outcome: &Outcome) -> bool {
     failure.digest == format!("{:016x}", outcome.digest)
 }
 
@@ -71,15 +71,11 @@ fn compare_one(failure: &Failure, outcome: &Outcome) -> (String, Exit) {
         );
         (text, Exit::Inconclusive)
     } else if outcome.judgement.word.is_as_expected() {
-        (
-            format!("not reproduced: the file records `{recorded}`"),
-            Exit::AsExpected,
-        )
+        let text = format!("not reproduced: the file records `{recorded}`");
+        (text, Exit::AsExpected)
     } else {
-        (
-            format!("fails differently: the file records `{recorded}`"),
-            Exit::Inconclusive,
-        )
+        let text = format!("fails differently: the file records `{recorded}`");
+        (text, Exit::Inconclusive)
     }
 }
 
@@ -109,15 +105,11 @@ fn compare_programs(failure: &Failure, outcome: &Outcome, files: &ProgramFiles, 
         "the project's files have not changed, but packages, caches or system files differ".to_owned()
     };
     if outcome.reproduces(failure) {
-        (
-            format!("another trial: it has the same signature, and {nearby}; {cause}"),
-            Exit::of(verdict),
-        )
+        let text = format!("another trial: it has the same signature, and {nearby}; {cause}");
+        (text, Exit::of(verdict))
     } else if let Some((seed, exit)) = nearby.reproduced.first().zip(nearby.exit) {
-        (
-            format!("found with other seeds: {nearby}; {cause}. Add `--seed {seed}` to see `{recorded}`"),
-            exit,
-        )
+        let text = format!("found with other seeds: {nearby}; {cause}. Add `--seed {seed}` to see `{recorded}`");
+        (text, exit)
     } else if failure.project.is_none() && failure.version != env!("CARGO_PKG_VERSION") {
         // The file has no hash of the project and comes from another version, so a fix cannot be told apart from a
         // change in Trial.
@@ -129,10 +121,8 @@ fn compare_programs(failure: &Failure, outcome: &Outcome, files: &ProgramFiles, 
             Exit::Inconclusive,
         )
     } else if !verdict.is_as_expected() || !nearby.failed_differently.is_empty() {
-        (
-            format!("fails differently: the file records `{recorded}`, and {nearby}; {cause}"),
-            Exit::Inconclusive,
-        )
+        let text = format!("fails differently: the file records `{recorded}`, and {nearby}; {cause}");
+        (text, Exit::Inconclusive)
     } else if has_changed && nearby.passed.len() >= PASSES_FOR_A_FIX {
         let text = format!(
             "probably fixed: {cause}, `{recorded}` is gone, and {nearby}. A rare failure needs a higher `--nearby`, or \
@@ -140,9 +130,7 @@ fn compare_programs(failure: &Failure, outcome: &Outcome, files: &ProgramFiles, 
         );
         (text, Exit::AsExpected)
     } else {
-        (
-            format!("not reproduced: the file records `{recorded}`, and {nearby}; {cause}"),
-            Exit::AsExpected,
-        )
+        let text = format!("not reproduced: the file records `{recorded}`, and {nearby}; {cause}");
+        (text, Exit::AsExpected)
     }
 }

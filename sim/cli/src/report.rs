@@ -23,6 +23,7 @@ use super::conclusion::{Conclusion, print_not_checked};
 use super::exit::Exit;
 use super::plan::PlanError;
 use super::printer::Printer;
+use super::summary::run_summary;
 use super::{drill, folder};
 
 /// Draws every trial that can be read, and reports the others.
@@ -310,15 +311,6 @@ impl Kept {
     }
 
     fn summary(&self) -> RunSummary {
-        RunSummary {
-            schema_version: run::SCHEMA_VERSION,
-            build: self.build.clone(),
-            scenarios: self.scenarios.values().cloned().collect(),
-            not_deterministic: Vec::new(),
-            shards: Vec::new(),
-            missing_shards: Vec::new(),
-            selection: None,
-            not_run: Default::default(),
-        }
+        run_summary(&self.build, self.scenarios.values().cloned().collect())
     }
 }

@@ -56,7 +56,6 @@ pub struct SweepFile {
 pub struct Remaining {
     /// The seeds that are not finished, in order.
     pub seeds: Vec<Range<u64>>,
-    /// The counters of the finished seeds.
     pub finished: Counters,
 }
 
@@ -193,51 +192,32 @@ mod tests {
         folder
     }
 
-    fn one() -> Counters {
+    fn counters(trials: u64) -> Counters {
         Counters {
-            trials: 1,
-            records_acked: 10,
+            trials,
+            records_acked: 10 * trials,
             ..Counters::default()
         }
     }
 
     #[test]
     fn finished_seeds_are_left_out_and_their_counters_kept() {
+        let remaining = |seeds, trials| Remaining {
+            seeds,
+            finished: counters(trials),
+        };
         let folder = scratch("finished");
         let mut file = SweepFile::open(&folder).expect("opens");
-        assert_eq!(
-            file.remaining("a", 0..10),
-            Remaining {
-                seeds: vec![0..10],
-                finished: Counters::default()
-            }
-        );
+        assert_eq!(file.remaining("a", 0..10), remaining(vec![0..10], 0));
         for seed in [0, 1, 2, 5, 6] {
-            file.note("a", seed, one()).expect("is written");
+            file.note("a", seed, counters(1)).expect("is written");
         }
-        file.note("b", 3, one()).expect("is written");
+        file.note("b", 3, counters(1)).expect("is written");
         file.flush().expect("is written");
         drop(file);
         let file = SweepFile::open(&folder).expect("opens again");
-        let five = Counters {
-            trials: 5,
-            records_acked: 50,
-            ..Counters::default()
-        };
-        assert_eq!(
-            file.remaining("a", 0..10),
-            Remaining {
-                seeds: vec![3..5, 7..10],
-                finished: five.clone()
-            }
-        );
-        assert_eq!(
-            file.remaining("a", 0..7),
-            Remaining {
-                seeds: vec![3..5],
-                finished: five
-            }
-        );
+        assert_eq!(file.remaining("a", 0..10), remaining(vec![3..5, 7..10], 5));
+        assert_eq!(file.remaining("a", 0..7), remaining(vec![3..5], 5));
         // A stored range that is only partly requested cannot be used, because its counters cover all of it.
         assert_eq!(file.remaining("a", 1..7).seeds, [1..5]);
         assert_eq!(file.remaining("c", 0..2).seeds, [0..2]);
@@ -256,9 +236,9 @@ mod tests {
         let folder = scratch("two");
         let mut fast = SweepFile::open(&folder).expect("opens");
         let mut slow = SweepFile::open(&folder).expect("opens too");
-        fast.note("a", 0, one()).expect("is written");
+        fast.note("a", 0, counters(1)).expect("is written");
         fast.complete().expect("is removed");
-        slow.note("a", 0, one()).expect("is written");
+        slow.note("a", 0, counters(1)).expect("is written");
         slow.flush().expect("is written");
         slow.complete().expect("has nothing left to remove");
         assert!(!folder.exists());
@@ -268,9 +248,9 @@ mod tests {
     fn a_torn_line_is_cut_off_and_its_seeds_are_run_again() {
         let folder = scratch("torn");
         let mut file = SweepFile::open(&folder).expect("opens");
-        file.note("a", 0, one()).expect("is written");
+        file.note("a", 0, counters(1)).expect("is written");
         file.flush().expect("is written");
-        file.note("a", 1, one()).expect("is written");
+        file.note("a", 1, counters(1)).expect("is written");
         file.flush().expect("is written");
         drop(file);
         let path = folder.join("sweep.jsonl");
@@ -280,7 +260,7 @@ mod tests {
             let mut file = SweepFile::open(&folder).expect("opens");
             let intact = bytes[..cut].iter().filter(|byte| **byte == b'\n').count() as u64;
             assert_eq!(file.remaining("a", 0..2).finished.trials, intact, "cut at {cut}");
-            file.note("a", 1, one()).expect("is written");
+            file.note("a", 1, counters(1)).expect("is written");
             file.flush().expect("is written");
             drop(file);
             let after = SweepFile::open(&folder).expect("opens").remaining("a", 0..2);

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use reports::escape::{shell_word, terminal};
-use reports::run::RunSummary;
+use reports::run::{RunSummary, SCHEMA_VERSION, ScenarioSummary};
 use reports::summary::{SummaryRow, brief_table, standard_table, table};
 use sim_scenario::secrets::masked_assignment;
 
@@ -51,4 +51,18 @@ pub fn command(subcommand: &str, file: &Path, flags: &str, arguments: &[&str]) -
         "trial {subcommand} {}{flags}{arguments}",
         shell_word(&format!("{prefix}{file}"))
     )
+}
+
+/// The summary of an unsharded run of these scenarios.
+pub fn run_summary(build: &str, scenarios: Vec<ScenarioSummary>) -> RunSummary {
+    RunSummary {
+        schema_version: SCHEMA_VERSION,
+        build: build.to_owned(),
+        scenarios,
+        not_deterministic: Vec::new(),
+        shards: Vec::new(),
+        missing_shards: Vec::new(),
+        selection: None,
+        not_run: Default::default(),
+    }
 }

@@ -3,7 +3,9 @@
 use std::io;
 
 use sim_runner::diagnose::Trials;
+use sim_runner::sweep::engine::Engine;
 use sim_runner::sweep::executor::{Executor, Finished};
+use sim_runner::sweep::keep::Store;
 use sim_runner::sweep::wall::timed;
 use sim_runner::trial::{Outcome, Wanted};
 use sim_scenario::scenario::Scenario;
@@ -33,4 +35,21 @@ pub(super) fn with_trials<T>(executor: &dyn Executor, threads: usize, work: impl
         programs: &[],
         threads,
     })
+}
+
+/// An engine that runs every job, and keeps only the trials whose jobs ask for that. The caller adds the scenarios.
+pub(super) fn plain_engine<'a>(executor: &'a dyn Executor, store: &'a Store, threads: usize) -> Engine<'a> {
+    Engine {
+        scenarios: Vec::new(),
+        executor,
+        around: &|job, execute| execute(job.options()),
+        evidence: |_| String::new(),
+        threads,
+        store,
+        per_signature: 0,
+        at_most: 0,
+        keeps_expected: false,
+        keeps_all: false,
+        is_last: &|_, _| false,
+    }
 }

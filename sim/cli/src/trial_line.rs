@@ -16,7 +16,6 @@ use sim_scenario::scenario::Scenario;
 /// The line that `--json` prints for each trial.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct TrialLine {
-    /// The scenario's name.
     pub scenario: String,
     pub seed: u64,
     pub verdict: Word,
@@ -51,7 +50,6 @@ pub struct TrialLine {
     /// The latency percentiles of each span.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub latencies: BTreeMap<Span, Percentiles>,
-    /// Faults that were planned.
     pub faults_planned: u64,
     /// Faults that took effect.
     pub faults_fired: u64,

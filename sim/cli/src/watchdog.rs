@@ -51,7 +51,6 @@ struct Running {
 /// A guard that stops monitoring one trial when it is dropped.
 pub struct Watched<'a> {
     watchdog: &'a Watchdog,
-    /// The trial's progress gauge.
     pub gauge: Arc<Gauge>,
 }
 
@@ -177,7 +176,6 @@ impl Running {
         std::process::exit(Exit::Inconclusive as i32)
     }
 
-    /// Describes the trial's progress.
     fn describe(&self) -> String {
         let (events, time) = self.gauge.read();
         let seconds = self.since.elapsed().as_secs_f64().max(1e-3);

@@ -26,14 +26,8 @@ pub(crate) fn expanded(sample: &Scenario) -> Scenario {
         }
     }
     for producers in &mut full.producers {
-        let added = Vec::from_iter(
-            producers
-                .topics
-                .iter()
-                .filter_map(|topic| alike.get(topic))
-                .flatten()
-                .cloned(),
-        );
+        let similar = producers.topics.iter().filter_map(|topic| alike.get(topic)).flatten();
+        let added = Vec::from_iter(similar.cloned());
         let mut topics = producers.topics.clone();
         topics.extend(added);
         crate::classes::retarget(producers, topics);

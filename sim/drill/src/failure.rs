@@ -10,7 +10,7 @@ use crate::layout::{Domain, busiest, closest_pair, cover, has_quorum, is_ephemer
 use crate::load::FEW_RETRIES;
 
 /// The number of brokers in a rolling restart. More show nothing new, unless they have other roles.
-const RESTARTED: usize = 3;
+pub(crate) const RESTARTED: usize = 3;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Failure {

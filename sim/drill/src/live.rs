@@ -13,12 +13,12 @@ use sim_scenario::faults::stop_in_sync::StopInSync;
 use sim_scenario::faults::{Assignment, Fault, PlannedFault, Procedure, Target};
 use sim_scenario::scenario::Scenario;
 
+use crate::failure::RESTARTED;
+
 /// The time allowed for each step: a reassignment, one broker's restart, or its return to the ISR.
 const STEP: Duration = Duration::from_secs(8);
 /// The operations begin this long before the usual warm-up ends. Groups have formed by then.
 const EARLY: Duration = Duration::from_secs(6);
-/// The number of brokers to restart. More would show nothing new.
-const RESTARTED: usize = 3;
 
 /// Postpones the failure until the operations have finished.
 pub(crate) fn postpone_failure(cured: &mut Scenario, restarts: bool) {

@@ -97,13 +97,8 @@ pub(crate) fn hold_autoscalers(scenario: &mut Scenario, notes: &mut Vec<String>)
 /// Adds a producer with Java's defaults for each topic that nothing writes to. Returns those topics.
 pub(crate) fn add_missing_producers(scenario: &mut Scenario) -> Vec<String> {
     let mut written = BTreeSet::from_iter(scenario.workers.iter().flat_map(|workers| workers.outputs()));
-    written.extend(
-        scenario
-            .producers
-            .iter()
-            .flat_map(|group| &group.topics)
-            .map(String::as_str),
-    );
+    let outputs = scenario.producers.iter().flat_map(|group| &group.topics);
+    written.extend(outputs.map(String::as_str));
     let topics = scenario.topics.iter().map(|topic| topic.name.clone());
     let missing = Vec::from_iter(topics.filter(|topic| !written.contains(topic.as_str())));
     for topic in &missing {

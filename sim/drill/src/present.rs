@@ -11,7 +11,7 @@ use sim_scenario::scenario::{Hardware, Scenario};
 use crate::cure::Cure;
 use crate::disks::Disk;
 use crate::kind::Kind;
-use crate::layout::{Domain, OFFSETS, Replicated, has_quorum};
+use crate::layout::{Domain, OFFSETS, Replicated, has_quorum, is_ephemeral};
 use crate::placement::real_replicas;
 use crate::results::{Cell, Harm, Load, Present, Row, Strimzi, Subject, Throttle};
 use crate::{live, origins};
@@ -34,6 +34,10 @@ pub(crate) struct Partition<'a> {
 }
 
 impl Partition<'_> {
+    fn out_of_sync(&self) -> impl Iterator<Item = &u32> {
+        self.replicas.iter().filter(|replica| !self.isr.contains(replica))
+    }
+
     fn is_failing(&self) -> bool {
         self.isr.len() < self.min_isr
     }
@@ -224,12 +228,7 @@ pub(crate) fn row(scenario: &Scenario) -> Row {
 fn absent_brokers(scenario: &Scenario) -> Vec<u32> {
     let mut absent = BTreeSet::new();
     for partition in degraded(scenario).values().flatten() {
-        absent.extend(
-            partition
-                .replicas
-                .iter()
-                .filter(|replica| !partition.isr.contains(replica)),
-        );
+        absent.extend(partition.out_of_sync());
     }
     for name in topic_names(scenario) {
         if absent.is_empty() {
@@ -288,12 +287,7 @@ pub(crate) fn abridged(mut names: Vec<String>) -> String {
 fn repair(partitions: &[Partition<'_>]) -> String {
     let mut brokers = BTreeSet::new();
     for partition in partitions {
-        brokers.extend(
-            partition
-                .replicas
-                .iter()
-                .filter(|replica| !partition.isr.contains(replica)),
-        );
+        brokers.extend(partition.out_of_sync());
     }
     let noun = if brokers.len() == 1 { "broker" } else { "brokers" };
     let ids = Vec::from_iter(brokers.iter().map(|id: &u32| id.to_string())).join(", ");
@@ -351,11 +345,6 @@ pub(crate) fn of(file: &Scenario) -> Present {
         let needing = topics.iter().filter(|(_, partitions)| needs(partitions));
         let needing = Vec::from_iter(needing.map(|(name, _)| (*name).clone()));
         let voters = Domain::of(&[&down[..], &[broker]].concat()).voters(file);
-        let is_ephemeral = file
-            .described
-            .disks
-            .iter()
-            .any(|disk| disk.broker == broker && disk.ephemeral);
         let reason = if down.contains(&broker) {
             "it is in no ISR, and may be down".to_owned()
         } else if let Some(full) = full.first() {
@@ -370,7 +359,7 @@ pub(crate) fn of(file: &Scenario) -> Present {
             format!("{OFFSETS} has no replica to spare")
         } else if !has_quorum(cluster, voters) {
             "the metadata quorum would lose its majority".to_owned()
-        } else if is_ephemeral && all().any(|partition| partition.replicas.contains(&broker) && partition.min_isr < 2) {
+        } else if is_ephemeral(file, broker) && all().any(|one| one.replicas.contains(&broker) && one.min_isr < 2) {
             "its storage is ephemeral, and it may have the only copy of a record".to_owned()
         } else {
             present.restartable.push(broker);

@@ -180,7 +180,6 @@ pub struct Row {
     pub load: Load,
     /// The trial's folder, relative to the drill's.
     pub folder: String,
-    /// The trial's digest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub digest: Option<String>,
     /// The folder of the first rerun in which cures worked, or else of the last rerun.
@@ -480,7 +479,6 @@ impl Cell {
         }
     }
 
-    /// The cell's worst harm.
     pub(crate) fn harm(&self) -> Option<Harm> {
         self.harms.last().copied()
     }

@@ -47,7 +47,6 @@ pub struct ScenarioState {
     /// Whether the scenario tests Trial's own cluster.
     #[serde(default, rename = "self_test", skip_serializing_if = "core::ops::Not::not")]
     pub is_self_test: bool,
-    /// The counters of the scenario's trials.
     pub tally: Counters,
     /// The first failure of each [key](super::keys).
     pub findings: BTreeMap<String, Finding>,
@@ -138,7 +137,6 @@ pub enum CorpusError {
 }
 
 impl Corpus {
-    /// Reads the corpus in `folder`.
     pub fn load(folder: &Path) -> Result<Corpus, CorpusError> {
         #[derive(Deserialize)]
         struct Header {

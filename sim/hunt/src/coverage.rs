@@ -72,7 +72,6 @@ impl Coverage {
         self.orders.remove(&order);
     }
 
-    /// Merges in another hunt's coverage.
     pub fn merge(&mut self, other: Coverage) {
         if self.marks.is_empty() {
             *self = other;

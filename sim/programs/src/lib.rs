@@ -21,8 +21,7 @@ pub mod programs;
 mod security;
 pub mod temp_space;
 
-use sim_runner::trial as runner;
-use sim_runner::trial::{Outcome, Wanted};
+use sim_runner::trial::{Outcome, Wanted, run_real};
 use sim_scenario::scenario::Scenario;
 use sim_world::world::external::{Gateway, GatewayLocation};
 
@@ -39,5 +38,5 @@ pub fn run(
     gateway: &mut dyn Gateway,
     options: Wanted<'_>,
 ) -> Outcome {
-    runner::run_real(scenario, seed, location, gateway, options, identify::identify)
+    run_real(scenario, seed, location, gateway, options, identify::identify)
 }

@@ -12,18 +12,11 @@ use sim_scenario::scenario::{self, Limits, MainCommand, Query, Ready, Scenario, 
 use sim_scenario::toml_file::assignment::Assignment;
 
 use super::error::LoadError;
-use super::{containers, portable};
-use crate::builtin::commands as builtin;
-use crate::databases::commands as databases;
+use super::{builtin, containers, databases, portable};
 use crate::gateway::{Command, Echo, Watch};
 
-/// Loads a scenario file whose programs will run in virtual time. A non-empty `command` replaces the file's command.
-pub fn load_virtual(path: &Path, command: &[OsString], assignments: &[Assignment]) -> Result<Loaded, LoadError> {
-    load_in(Time::Virtual, path, command, assignments)
-}
-
 /// Loads a scenario file for the given kind of time, and prepares its programs. Every file derived from the result is
-/// [portable].
+/// [portable]. A non-empty `command` replaces the file's command.
 pub fn load_in(time: Time, path: &Path, command: &[OsString], assignments: &[Assignment]) -> Result<Loaded, LoadError> {
     let mut loaded = read(path, Some(time), assignments)?;
     let mut given = None;
@@ -41,8 +34,8 @@ pub fn load_in(time: Time, path: &Path, command: &[OsString], assignments: &[Ass
     if scenario.programs.is_empty() && scenario.command.is_none() {
         return Err(LoadError::NothingToExec);
     }
-    crate::builtin::requests::Plan::new(&portable::attach(scenario)).map_err(LoadError::Host)?;
-    databases::prepare(scenario, &base(path)).map_err(LoadError::Host)?;
+    builtin::requests::Plan::new(&portable::attach(scenario)).map_err(LoadError::Host)?;
+    databases::commands::prepare(scenario, &base(path)).map_err(LoadError::Host)?;
     if cfg!(virtual_time) && scenario.programs.iter().any(|group| group.image.is_some()) {
         // Fill the image cache now, so that unpacking does not count against a trial's time limit.
         commands(scenario, time, &base(path), Path::new(""), Echo::No).map_err(LoadError::Host)?;
@@ -96,7 +89,7 @@ pub fn commands(
     echo: Echo,
 ) -> io::Result<Vec<Option<Command>>> {
     containers::check_support(scenario, time)?;
-    let servers = databases::prepare(scenario, base)?;
+    let servers = databases::commands::prepare(scenario, base)?;
     let redacted = portable::secret_values(scenario, &[]);
     let scenario = &portable::attach(scenario);
     let argv = |command: &scenario::Command| command.argv().into_iter().map(OsString::from).collect();
@@ -112,15 +105,10 @@ pub fn commands(
         redacted: redacted.clone(),
         ..Command::new(name, argv(command), logs.join(format!("{log}.log")))
     };
-    let names: Vec<(String, String)> = scenario
-        .instances()
-        .map(|(group, number)| {
-            (
-                format!("{}/{number}", group.name),
-                format!("{}-{number}", escape::file_name(&group.name)),
-            )
-        })
-        .collect();
+    let names = Vec::from_iter(scenario.instances().map(|(group, number)| {
+        let log = format!("{}-{number}", escape::file_name(&group.name));
+        (format!("{}/{number}", group.name), log)
+    }));
     let programs = scenario
         .instances()
         .zip(names.clone())
@@ -159,8 +147,8 @@ pub fn commands(
         }
     });
     let mut commands = Vec::from_iter([command].into_iter().chain(programs.chain(queries).map(Some)));
-    builtin::install(scenario, time, &mut commands)?;
-    containers::install(scenario, databases::wall_clock(scenario), &mut commands)?;
+    builtin::commands::install(scenario, time, &mut commands)?;
+    containers::install(scenario, databases::commands::wall_clock(scenario), &mut commands)?;
     Ok(commands)
 }
 

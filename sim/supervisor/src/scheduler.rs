@@ -24,7 +24,7 @@ const MAX_SPIN_DELAY: Nanos = 100 * MILLISECOND;
 const PREEMPT_ONE_IN: u32 = 8;
 
 /// Threads are numbered in the order of their creation, which is the same in every run.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub(crate) struct ThreadId(pub u32);
 
 pub(crate) struct Scheduler {
@@ -36,6 +36,7 @@ pub(crate) struct Scheduler {
     runs_urgently: bool,
 }
 
+#[derive(Default)]
 struct Entry {
     id: ThreadId,
     due: Nanos,
@@ -67,16 +68,7 @@ impl Scheduler {
 
     /// Adds a thread that is due immediately. `id` must be higher than all earlier ids.
     pub fn add(&mut self, id: ThreadId) {
-        self.threads.push(Entry {
-            id,
-            due: 0,
-            is_paused: false,
-            waiting_since: None,
-            used: 0,
-            backoff: 0,
-            spinning_since: 0,
-            spun: 0,
-        });
+        self.threads.push(Entry { id, ..Entry::default() });
     }
 
     pub fn remove(&mut self, id: ThreadId) {

@@ -65,18 +65,12 @@ impl Part {
         let mut unchanged = Vec::from_iter(after.keys().filter(|name| before.contains_key(*name)).cloned());
         let mut changed: BTreeMap<R, Part> = BTreeMap::new();
         for name in before.keys().filter(|name| !after.contains_key(*name)) {
-            changed
-                .entry(role(Side::Baseline, name))
-                .or_default()
-                .before
-                .push(name.clone());
+            let part = changed.entry(role(Side::Baseline, name)).or_default();
+            part.before.push(name.clone());
         }
         for name in after.keys().filter(|name| !before.contains_key(*name)) {
-            changed
-                .entry(role(Side::Run, name))
-                .or_default()
-                .after
-                .push(name.clone());
+            let part = changed.entry(role(Side::Run, name)).or_default();
+            part.after.push(name.clone());
         }
         let mut parts = Vec::new();
         for part in changed.into_values() {

@@ -62,7 +62,8 @@ fn judged(baseline: RunSummary, mut run: RunSummary) -> RunSummary {
     run
 }
 
-fn result(run: &RunSummary) -> Requirement {
+fn result(baseline: RunSummary, run: RunSummary) -> Requirement {
+    let run = judged(baseline, run);
     let requirements = run.scenarios[0].row.requirements();
     requirements.get(Kind::Baseline, "").unwrap().clone()
 }
@@ -80,7 +81,7 @@ fn a_larger_fault_or_group_hides_nothing() {
         ("/groups/billing/delay/p99_ms", 90_000.0, "delay p99 in billing is"),
         ("/topics/orders/publish/p50_ms", 900.0, "publish p50 in orders is"),
     ] {
-        let result = result(&judged(run(5, &usual()), run(5, &edited(pointer, value.into()))));
+        let result = result(run(5, &usual()), run(5, &edited(pointer, value.into())));
         assert_eq!(result.status, Status::Missed, "{pointer}");
         assert!(result.reason.starts_with(figure), "{result}");
     }
@@ -103,7 +104,7 @@ fn one_more_aborted_transaction_is_worse_unless_the_application_aborts_at_random
         run
     };
     for (is_random, expected) in [(true, Status::Met), (false, Status::Missed)] {
-        let result = result(&judged(aborting(is_random, 20, 7.0), aborting(is_random, 45, 7.1)));
+        let result = result(aborting(is_random, 20, 7.0), aborting(is_random, 45, 7.1));
         assert_eq!(result.status, expected, "{result}");
     }
 }
@@ -112,7 +113,7 @@ fn one_more_aborted_transaction_is_worse_unless_the_application_aborts_at_random
 fn too_few_seeds_leave_a_doubt_only_about_a_figure_that_rose() {
     for (p50_ms, expected) in [(7.0, Status::Met), (2.0, Status::Met), (900.0, Status::NotChecked)] {
         let figures = edited("/topics/orders/publish/p50_ms", p50_ms.into());
-        let result = result(&judged(run(1, &usual()), run(1, &figures)));
+        let result = result(run(1, &usual()), run(1, &figures));
         assert_eq!(result.status, expected, "{result}");
     }
 }
@@ -128,7 +129,7 @@ fn a_lower_bound_of_recovery_is_a_doubt_only_in_a_seed_that_got_worse() {
         run
     };
     for (p99_ms, expected) in [(50_000.0, Status::Met), (70_000.0, Status::NotChecked)] {
-        let result = result(&judged(unfinished(60_000.0), unfinished(p99_ms)));
+        let result = result(unfinished(60_000.0), unfinished(p99_ms));
         assert_eq!(result.status, expected, "{result}");
     }
 }
@@ -151,7 +152,7 @@ fn renamed_groups_are_paired_by_their_topics() {
         (apart, ["logs", "logs"], 10.0, Status::NotChecked),
     ] {
         let baseline = with(before, 10.0, ["billing", "archive"]);
-        let result = result(&judged(baseline, with(after, p50_ms, ["invoices", "trail"])));
+        let result = result(baseline, with(after, p50_ms, ["invoices", "trail"]));
         assert_eq!(result.status, expected, "{after:?}, {p50_ms}: {result}");
     }
 }
@@ -174,7 +175,7 @@ fn a_scenario_that_has_gone_is_not_checked() {
 fn the_fix_of_a_loss_is_named_beside_its_price() {
     let lossy = edited("/anomalies/lost/orders", 240.into());
     let slower = edited("/topics/orders/publish/p50_ms", 90.0.into());
-    let result = result(&judged(run(5, &lossy), run(5, &slower)));
+    let result = result(run(5, &lossy), run(5, &slower));
     let (gained, cost) = result.reason.split_once("; cost: ").unwrap();
     assert!(
         gained.starts_with("gained: lost in orders is 0, against 1,200"),

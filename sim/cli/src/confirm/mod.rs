@@ -34,6 +34,7 @@ use crate::exit::Exit;
 use crate::plan::{self, PlanError, load_simulated, needs_exec, threads};
 use crate::printer::Printer;
 use crate::progress::Progress;
+use crate::trial::plain_engine;
 use crate::trial_line::TrialLine;
 use crate::watchdog::Watchdog;
 use crate::{Host, bands, signals, wall_clock};
@@ -120,11 +121,8 @@ impl<'a> Confirmation<'a> {
         }
         let target = Target::of(&loaded.scenario);
         let unjudged = unjudged_in(&loaded.scenario, &seeds, &target);
-        let mut not_checked = Vec::from_iter(
-            unjudged
-                .iter()
-                .map(|one| format!("not checked on Kafka: {}", one.reason)),
-        );
+        let reasons = unjudged.iter();
+        let mut not_checked = Vec::from_iter(reasons.map(|one| format!("not checked on Kafka: {}", one.reason)));
         not_checked.sort();
         for line in &not_checked {
             printer.report(terminal(&format!("warning: {line}")));
@@ -203,19 +201,14 @@ impl<'a> Confirmation<'a> {
         };
         let engine = Engine {
             scenarios: vec![scenario],
-            executor: &self.executor,
             around: &around,
             evidence: describe::evidence,
-            threads: self.threads(),
-            store: &self.store,
-            per_signature: 0,
-            at_most: 0,
-            keeps_expected: false,
             keeps_all: true,
             is_last: &|_, outcome| {
                 self.executor.time.interrupted.load(Ordering::Relaxed)
                     || self.args.fail_fast && self.target.shown_by(outcome).is_some()
             },
+            ..plain_engine(&self.executor, &self.store, self.threads())
         };
         let progress = Mutex::new(Progress::new(
             Some(self.seeds.len() as u64),
@@ -403,22 +396,14 @@ impl<'a> Confirmation<'a> {
         let quote = |path: &Path| shell_word(&path.to_string_lossy());
         let exec = if self.args.exec { " --exec" } else { "" };
         let mut command = format!("trial confirm {}{exec} --seed {seed}", quote(&self.args.file));
-        command.extend(
-            self.args
-                .kafka
-                .as_deref()
-                .map(|kafka| format!(" --kafka {}", quote(kafka))),
-        );
+        let release = self.args.kafka.as_deref();
+        command.extend(release.map(|kafka| format!(" --kafka {}", quote(kafka))));
         let overrides = self.args.overrides.arguments();
         let overrides = overrides.into_iter().map(sim_scenario::secrets::masked_assignment);
         command.extend(overrides.map(|argument| format!(" {}", shell_word(&argument))));
         command.extend((!self.host.command.is_empty()).then_some(" --"));
-        command.extend(
-            self.host
-                .command
-                .iter()
-                .map(|argument| format!(" {}", quote(argument.as_ref()))),
-        );
+        let words = self.host.command.iter();
+        command.extend(words.map(|argument| format!(" {}", quote(argument.as_ref()))));
         command
     }
 }

@@ -8,7 +8,7 @@ use reports::curves::Curves;
 use reports::escape::terminal;
 use reports::html::index;
 use reports::numbers::counted;
-use reports::run::{RunSummary, SCHEMA_VERSION, ScenarioSummary};
+use reports::run::{RunSummary, ScenarioSummary};
 use reports::verdict::Word;
 use sim_programs::executors::kafka::case_on_kafka;
 use sim_runner::sweep::counters::Counters;
@@ -25,6 +25,8 @@ use crate::bands::{Bands, KafkaCurves};
 use crate::folder::mark_unfinished;
 use crate::printer::Printer;
 use crate::progress::Progress;
+use crate::summary::run_summary;
+use crate::trial::plain_engine;
 use crate::watchdog::Watchdog;
 
 const MODEL_SEEDS: u64 = 20;
@@ -99,11 +101,11 @@ impl Confirmation<'_> {
         printer.flush();
         let scenario = &self.loaded.scenario;
         let watchdog = Watchdog::new(self.args.wall_limit);
+        let executor = |scenario: &Scenario, seed: u64, options: Wanted<'_>| {
+            model.outcome(&case_on_kafka(scenario, seed), seed, options)
+        };
         let engine = Engine {
             scenarios: vec![scenario],
-            executor: &|scenario: &Scenario, seed: u64, options: Wanted<'_>| {
-                model.outcome(&case_on_kafka(scenario, seed), seed, options)
-            },
             around: &|job, execute| {
                 let watched = watchdog.watch(scenario, job.seed, false);
                 execute(Wanted {
@@ -112,13 +114,8 @@ impl Confirmation<'_> {
                 })
             },
             evidence: describe::evidence,
-            threads: self.threads(),
-            store: &self.store,
-            per_signature: 0,
-            at_most: 0,
-            keeps_expected: false,
-            keeps_all: false,
             is_last: &|_, _| self.is_interrupted(),
+            ..plain_engine(&executor, &self.store, self.threads())
         };
         let jobs = (0..seeds).map(|seed| Job {
             seed,
@@ -156,15 +153,6 @@ impl Confirmation<'_> {
         if self.target.is_unobservable || results.undecided > 0 {
             scenario.row.verdict = scenario.row.verdict.max(Word::Inconclusive);
         }
-        RunSummary {
-            schema_version: SCHEMA_VERSION,
-            build: identity::build().to_owned(),
-            scenarios: vec![scenario],
-            not_deterministic: Vec::new(),
-            shards: Vec::new(),
-            missing_shards: Vec::new(),
-            selection: None,
-            not_run: Default::default(),
-        }
+        run_summary(identity::build(), vec![scenario])
     }
 }

@@ -44,7 +44,6 @@ pub fn count(count: Count) -> String {
     text + "  See docs/records.md.\n"
 }
 
-/// Explains a check.
 pub fn check(check: Check) -> String {
     let mut text = format!("{} (check)\n  A violation means: {}.\n", check.title(), check.meaning());
     text += match check.clauses().next() {

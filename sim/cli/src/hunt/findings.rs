@@ -7,7 +7,7 @@ use reports::atomic_file;
 use reports::escape::{relative_path, terminal};
 use reports::findings::{FindingRow, Status};
 use reports::requirements::{self, Kind, NEMESIS, Requirement};
-use reports::run::{FailureSummary, RunSummary, SCHEMA_VERSION, ScenarioSummary};
+use reports::run::{FailureSummary, RunSummary, ScenarioSummary};
 use sim_events::checks::{Check, Word, readable};
 use sim_hunt::corpus::{Finding, ScenarioState};
 use sim_hunt::{Corpus, keys};
@@ -26,7 +26,7 @@ use super::unconfirmed;
 use crate::plan;
 use crate::printer::Printer;
 use crate::shard::Shard;
-use crate::summary::command;
+use crate::summary::{command, run_summary};
 
 /// A scenario's name and the [key](keys) of a failure.
 type Key = (String, String);
@@ -240,13 +240,12 @@ impl<'a> Findings<'a> {
             .filter(|loaded| corpus.scenarios[&loaded.scenario.name].tally.trials == 0);
         RunSummary {
             not_run: plan::not_run(untried, "the hunt ended before its first trial"),
-            schema_version: SCHEMA_VERSION,
-            build: identity::build().to_owned(),
-            scenarios: self.scenarios.iter().filter_map(of_scenario).collect(),
             not_deterministic: self.differences.values().cloned().collect(),
             shards: shard.map(Shard::numbers).into_iter().collect(),
-            missing_shards: Vec::new(),
-            selection: None,
+            ..run_summary(
+                identity::build(),
+                self.scenarios.iter().filter_map(of_scenario).collect(),
+            )
         }
     }
 
@@ -307,12 +306,8 @@ fn untested(summary: &ScenarioSummary) -> Option<FailureSummary> {
 }
 
 fn keyed_failures(summary: &mut ScenarioSummary) -> impl Iterator<Item = (String, &mut FailureSummary)> {
-    let keys = Vec::from_iter(
-        summary
-            .failures
-            .iter()
-            .map(|failure| summary.key_of(failure).to_owned()),
-    );
+    let failures = summary.failures.iter();
+    let keys = Vec::from_iter(failures.map(|failure| summary.key_of(failure).to_owned()));
     keys.into_iter().zip(&mut summary.failures)
 }
 
@@ -338,7 +333,7 @@ pub fn write_merged(corpus: &Corpus, run: &mut RunSummary, out: &Path) -> Result
 }
 
 /// A short hash of a failure key. If the key is a finding's identity, this equals the finding's `id`.
-fn id(key: &str) -> String {
+pub fn id(key: &str) -> String {
     identity::hash([key])[..8].to_owned()
 }
 

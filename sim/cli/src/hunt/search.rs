@@ -25,6 +25,7 @@ use crate::backend::Backend;
 use crate::printer::Printer;
 use crate::progress::Progress;
 use crate::signals::set_by_signals;
+use crate::trial::plain_engine;
 use crate::trial_line::TrialLine;
 use crate::watchdog::Watchdog;
 
@@ -125,11 +126,8 @@ impl Search<'_> {
     ) -> Result<Option<io::Error>, Error> {
         let round = collector.hunt.plan();
         let files = collector.findings.scenarios;
-        let cases = Vec::from_iter(
-            round
-                .iter()
-                .map(|planned| planned.case().unwrap_or(&files[planned.source].scenario)),
-        );
+        let plans = round.iter();
+        let cases = Vec::from_iter(plans.map(|planned| planned.case().unwrap_or(&files[planned.source].scenario)));
         let executor = backend.warm();
         let cold = backend.cold();
         let progress = collector.progress;
@@ -208,16 +206,10 @@ impl Search<'_> {
         };
         let engine = Engine {
             scenarios: cases.clone(),
-            executor: &*executor,
             around: &around,
             evidence: describe::evidence,
-            threads: backend.threads,
-            store: collector.findings.store,
-            per_signature: 0,
-            at_most: 0,
-            keeps_expected: false,
-            keeps_all: false,
             is_last: &is_last,
+            ..plain_engine(&*executor, collector.findings.store, backend.threads)
         };
         let jobs = round
             .iter()

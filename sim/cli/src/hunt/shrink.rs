@@ -6,7 +6,6 @@ use core::time::Duration;
 use reports::escape::terminal;
 use reports::numbers::counted;
 use sim_events::checks::readable;
-use sim_hunt as search;
 use sim_hunt::Corpus;
 use sim_hunt::corpus::Finding;
 use sim_runner::diagnose::{Shrinking, files};
@@ -182,7 +181,7 @@ impl Findings<'_> {
 }
 
 fn has_failure(outcome: &Outcome, key: &str) -> bool {
-    search::keys(outcome).iter().any(|other| other == key)
+    sim_hunt::keys(outcome).iter().any(|other| other == key)
 }
 
 fn warn(scenario: &str, reason: &str, printer: &mut Printer) {
@@ -223,12 +222,8 @@ fn describe(shrinking: &Shrinking) -> String {
             .take(SHOWN_FAULTS);
         lines.extend(bands.map(|band| terminal(&format!("  {:.3} to {:.3} s  {}", band.from, band.to, band.name))));
     }
-    lines.extend(
-        shrinking
-            .bursts
-            .iter()
-            .map(|burst| terminal(&format!("input: {burst}"))),
-    );
+    let bursts = shrinking.bursts.iter();
+    lines.extend(bursts.map(|burst| terminal(&format!("input: {burst}"))));
     // The check's advice assumes that the input is consumed records, so omit it if a pipeline has another source.
     let has_source = shrinking
         .scenario

@@ -11,13 +11,14 @@ use reports::run::{FailureSummary, ScenarioSummary};
 use sim_events::checks::{Word, readable};
 use sim_hunt::Corpus;
 use sim_hunt::corpus::{ScenarioState, Unconfirmed};
+use sim_runner::sweep::describe;
 use sim_runner::sweep::executor::Finished;
 use sim_runner::sweep::keep::{KeepError, keep_finished_in};
-use sim_runner::sweep::{describe, identity};
 use sim_runner::trial::outcome::Signature;
 use sim_scenario::scenario::Scenario;
 
-use crate::summary::command;
+use super::findings;
+use crate::summary::{command, digest_flag};
 
 /// The failures of a round that are waiting for their confirmation.
 pub struct Pending {
@@ -38,7 +39,7 @@ impl Pending {
     /// Keeps a trial that has failed with this key, with its recording.
     pub fn add(&self, index: usize, scenario: &Scenario, key: String, trial: &Finished) -> Result<(), KeepError> {
         let outcome = &trial.outcome;
-        let name = format!("{}-{}-{index}", outcome.seed, &identity::hash([key.as_str()])[..8]);
+        let name = format!("{}-{}-{index}", outcome.seed, findings::id(&key));
         let folder = self.folder.join(relative_path(&scenario.name)).join(name);
         keep_finished_in(&folder, scenario, trial, false)?;
         let mut missed = outcome.details.requirements.clone();
@@ -48,16 +49,10 @@ impl Pending {
             evidence: describe::evidence(outcome),
             replay: match trial.scratch {
                 Some(_) => command("replay", &folder, "", &[]),
-                None => command(
-                    "replay",
-                    &folder.join("scenario.toml"),
-                    &format!(
-                        " --seed {}{}",
-                        outcome.seed,
-                        crate::summary::digest_flag(outcome.digest)
-                    ),
-                    &[],
-                ),
+                None => {
+                    let flags = format!(" --seed {}{}", outcome.seed, digest_flag(outcome.digest));
+                    command("replay", &folder.join("scenario.toml"), &flags, &[])
+                }
             },
             folder,
             missed,

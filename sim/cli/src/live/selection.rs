@@ -1,6 +1,6 @@
 //! Selects the scenarios of `trial run --exec`, and decides between real and virtual time.
 
-use sim_programs::databases::commands as databases;
+use sim_programs::databases;
 use sim_programs::executors::virtual_time;
 use sim_programs::programs;
 use sim_runner::load::files::{self, Loaded};
@@ -26,7 +26,7 @@ pub(super) fn plan(args: &RunArgs, host: &Host) -> Result<(RunPlan, Time), PlanE
         let mut loaded = programs::load_in(time, &file.path, &host.command, &overrides.assignments)?;
         loaded.scenario.name.clone_from(&file.scenario.name);
         if is_real_time {
-            drop(databases::reserve_ports(&loaded.scenario).map_err(PlanError::Host)?);
+            drop(databases::commands::reserve_ports(&loaded.scenario).map_err(PlanError::Host)?);
         }
         Ok(overrides.apply(loaded)?)
     };

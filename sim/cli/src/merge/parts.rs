@@ -11,7 +11,6 @@ use crate::folder::is_marked_unfinished;
 
 /// The shards of a run that have finished.
 pub struct Parts {
-    /// The merged summary of the shards.
     pub merged: RunSummary,
     pub folders: Vec<PathBuf>,
 }

@@ -351,13 +351,11 @@ mod tests {
     fn each_value_reads_back_from_the_text() {
         let shop = read("shop", SHOP).unwrap();
         let mut refused = Vec::new();
-        for Control {
-            owner, label, values, ..
-        } in of(&shop, &ExplicitSettings::default())
-        {
-            for value in values {
-                match set(&shop, &owner, &label, &value) {
-                    Ok(changed) => assert_eq!(value_of(&changed, &owner, &label), value, "{owner} {label}"),
+        for control in of(&shop, &ExplicitSettings::default()) {
+            let (owner, label) = (&control.owner, &control.label);
+            for value in control.values {
+                match set(&shop, owner, label, &value) {
+                    Ok(changed) => assert_eq!(value_of(&changed, owner, label), value, "{owner} {label}"),
                     Err(error) => refused.push((format!("{owner} {label} {value}"), error)),
                 }
             }
@@ -386,19 +384,12 @@ mod tests {
             ("replicas", "1", &[1]),
             ("replicas", "3", &[1, 2]),
         ] {
-            assert_eq!(
-                set(&placed, "topic orders", label, value).unwrap().topics[0].replicas[0],
-                replicas
-            );
+            let changed = set(&placed, "topic orders", label, value).unwrap();
+            assert_eq!(changed.topics[0].replicas[0], replicas);
         }
         let single = read("shop", "cluster.brokers = 1").unwrap();
-        assert_eq!(
-            set(&single, "cluster", "brokers", "5")
-                .unwrap()
-                .cluster
-                .combined_controllers,
-            3
-        );
+        let grown = set(&single, "cluster", "brokers", "5").unwrap();
+        assert_eq!(grown.cluster.combined_controllers, 3);
         let transactional = SHOP.replace(
             "rate = 20",
             "rate = 20, transactions = {}, config = { 'transactional.id' = 't' }",

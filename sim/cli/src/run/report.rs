@@ -6,7 +6,7 @@ use reports::escape::terminal;
 use reports::numbers::{counted, thousands};
 use reports::requirements::{Kind, Listing, Requirement};
 use reports::run::grid::Grid;
-use reports::run::{RunSummary, SCHEMA_VERSION, ScenarioSummary};
+use reports::run::{RunSummary, ScenarioSummary};
 use sim_runner::sweep::counters::Group;
 use sim_runner::sweep::engine::SweepResult;
 use sim_runner::sweep::executor::RunError;
@@ -24,7 +24,7 @@ use crate::plan::{Mode, not_run};
 use crate::printer::Printer;
 use crate::publish::Publish;
 use crate::shard::Shard;
-use crate::summary::{command, digest_flag, results};
+use crate::summary::{command, digest_flag, results, run_summary};
 use crate::verdict::{RunKind, verdict_text};
 
 /// The subcommands that are suggested for a failure, besides `replay`.
@@ -270,14 +270,11 @@ impl Run<'_> {
             RunError::Internal(_) => None,
         });
         RunSummary {
-            schema_version: SCHEMA_VERSION,
-            build: identity::build().to_owned(),
-            scenarios: scenarios.collect(),
             not_deterministic: not_deterministic.collect(),
             shards: plan.shard.map(Shard::numbers).into_iter().collect(),
-            missing_shards: Vec::new(),
             selection: plan.selection.clone(),
             not_run: plan.skipped.clone(),
+            ..run_summary(identity::build(), scenarios.collect())
         }
     }
 

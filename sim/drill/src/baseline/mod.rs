@@ -155,11 +155,8 @@ impl<'a> KnownWeaknesses<'a> {
             grades.insert((&*suspect.setting, suspect.owner.as_deref()), suspect.grade);
         }
         if grades.is_empty() {
-            grades.extend(
-                cell.suspects
-                    .iter()
-                    .map(|(setting, grade)| ((&**setting, None), *grade)),
-            );
+            let suspects = cell.suspects.iter();
+            grades.extend(suspects.map(|(setting, grade)| ((&**setting, None), *grade)));
         }
         for (key, grade) in grades {
             let (harms, worst) = self.settings.entry(key).or_default();

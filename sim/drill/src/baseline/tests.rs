@@ -40,25 +40,16 @@ fn a_shorter_timeout_passes_and_a_longer_one_fails_also_against_a_released_file(
 
 #[test]
 fn names_and_wording_are_no_part_of_a_weakness() {
-    let baseline = crash(&[Harm::Loss], &[Cure::cause("shop: acks", "acks=1")]);
-    assert!(!is_worse(
-        crash(&[Harm::Loss], &[Cure::cause("web: acks", "weak acks")]),
-        &baseline
-    ));
-    assert!(is_worse(
-        crash(&[Harm::Loss], &[Cure::cause("shop: retries", "acks=1")]),
-        &baseline
-    ));
+    let loss = |setting, text| crash(&[Harm::Loss], &[Cure::cause(setting, text)]);
+    let baseline = loss("shop: acks", "acks=1");
+    assert!(!is_worse(loss("web: acks", "weak acks"), &baseline));
+    assert!(is_worse(loss("shop: retries", "acks=1"), &baseline));
 }
 
 #[test]
 fn an_internal_topic_is_a_weakness_of_its_own() {
-    let of = |topic: &str| {
-        crash(
-            &[Harm::Outage],
-            &[Cure::cause(&format!("{topic}: replication.factor"), "")],
-        )
-    };
+    let cause = |topic: &str| Cure::cause(&format!("{topic}: replication.factor"), "");
+    let of = |topic| crash(&[Harm::Outage], &[cause(topic)]);
     assert!(is_worse(of("__consumer_offsets"), &of("orders")));
 }
 

@@ -147,11 +147,8 @@ impl CauseSearch<'_> {
         let brokers = self.scenario.cluster.brokers;
         if brokers < 3 {
             let cause = Cure::cause("brokers", format!("only {}", counted(brokers.into(), "broker")));
-            cures.push(
-                cause
-                    .graded_inversely(brokers.into())
-                    .with(brokers_text(3), [add_brokers(3)]),
-            );
+            let graded = cause.graded_inversely(brokers.into());
+            cures.push(graded.with(brokers_text(3), [add_brokers(3)]));
         }
         cures
     }

@@ -38,13 +38,11 @@ impl CauseSearch<'_> {
                 needed.push(Replicated::internal(scenario, TRANSACTIONS));
             }
         }
-        needed.extend(
-            scenario
-                .topics
-                .iter()
-                .filter(|topic| topics.contains(&topic.name.as_str()))
-                .map(Replicated::of),
-        );
+        let used = scenario
+            .topics
+            .iter()
+            .filter(|topic| topics.contains(&topic.name.as_str()));
+        needed.extend(used.map(Replicated::of));
 
         let mut cures = self.failover_causes(&needed);
         // Duplicated or reordered input does not stall a group or make it skip records, but can make it miss a limit on
@@ -210,12 +208,8 @@ impl CauseSearch<'_> {
                 setting,
                 format!("each record waits for its output, which lingers for {text}"),
             );
-            return Some(
-                cause
-                    .graded(workers.producer.linger_ms)
-                    .by_producers(&name, change)
-                    .price("smaller batches"),
-            );
+            let graded = cause.graded(workers.producer.linger_ms).by_producers(&name, change);
+            return Some(graded.price("smaller batches"));
         }
         if rate * workers.processing.as_secs_f64() <= BUSY && workers.service.is_none() {
             return self.quota_cause();

@@ -40,7 +40,6 @@ const COUNTS: [Count; 8] = [
     Count::Repeated,
 ];
 
-/// The harms of one trial.
 #[derive(Clone, Default)]
 pub(super) struct Harms {
     counts: BTreeSet<(Subject, Count)>,

@@ -260,13 +260,8 @@ fn edit(scenario: &Scenario, owner: &str, table: String, spellings: Vec<Settings
 /// The leader to fail for a topic. Topics that have a leader on every broker share one target, and therefore one trial.
 fn leader(scenario: &Scenario, name: &str) -> Target {
     let is_everywhere = |topic: &&Topic| topic.replicas.is_empty() && topic.partitions >= scenario.cluster.brokers;
-    let everywhere = Vec::from_iter(
-        scenario
-            .topics
-            .iter()
-            .filter(is_everywhere)
-            .map(|topic| topic.name.as_str()),
-    );
+    let spread = scenario.topics.iter().filter(is_everywhere);
+    let everywhere = Vec::from_iter(spread.map(|topic| topic.name.as_str()));
     let has_load = |topic: &&str| {
         scenario
             .producers

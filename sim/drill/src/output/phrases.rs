@@ -116,13 +116,8 @@ fn assumes(results: &Results) -> Option<String> {
         let groups = Vec::from_iter(assumed.groups.iter().map(String::as_str));
         clients.push(format!("Java consumers in {}", abridged(&groups, 30)));
     }
-    clients.extend(
-        results
-            .present
-            .examples
-            .iter()
-            .map(|topic| format!("the example topic {topic}")),
-    );
+    let examples = results.present.examples.iter();
+    clients.extend(examples.map(|topic| format!("the example topic {topic}")));
     (!clients.is_empty()).then(|| format!("assumes {}", clients.join(", and ")))
 }
 

@@ -96,11 +96,9 @@ impl<'a> Weakness<'a> {
     }
 
     pub fn subjects(&self) -> BTreeSet<&'a Subject> {
-        let mut subjects = BTreeSet::from_iter(
-            self.cells
-                .iter()
-                .map(|(_, cell, cause)| cause.of.as_ref().unwrap_or(&cell.subject)),
-        );
+        let causes = self.cells.iter();
+        let mut subjects =
+            BTreeSet::from_iter(causes.map(|(_, cell, cause)| cause.of.as_ref().unwrap_or(&cell.subject)));
         let first = core::mem::discriminant(*subjects.first().expect("it has a cell"));
         subjects.retain(|subject| core::mem::discriminant(*subject) == first);
         subjects

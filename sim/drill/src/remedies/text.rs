@@ -27,12 +27,8 @@ pub fn text(remedies: &Remedies) -> String {
             lines.extend(change.price.iter().map(|price| line("price", price)));
         }
         lines.extend(figures(remedy));
-        lines.extend(
-            remedy
-                .remaining_failure
-                .iter()
-                .map(|failure| line("but", &format!("it still fails on {failure}"))),
-        );
+        let remaining = remedy.remaining_failure.iter();
+        lines.extend(remaining.map(|failure| line("but", &format!("it still fails on {failure}"))));
     }
     if remedies.cures.is_empty() && !remedies.rejected.is_empty() {
         lines.push("not cured by any of these changes, alone or together:".to_owned());

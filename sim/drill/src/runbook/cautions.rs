@@ -14,12 +14,8 @@ const BROKERS: &str = "kafka-configs.sh --bootstrap-server \"$KAFKA\" --describe
 
 /// The "Read this first" section. `cured` pairs each procedure with the number of its weakness.
 pub(super) fn cautions(results: &Results, cured: &[(usize, &Procedure)]) -> Vec<String> {
-    let mut lines = Vec::from_iter(
-        results
-            .risks
-            .iter()
-            .map(|risk| format!("- **Risk:** {}.", markdown(risk))),
-    );
+    let risks = results.risks.iter();
+    let mut lines = Vec::from_iter(risks.map(|risk| format!("- **Risk:** {}.", markdown(risk))));
     for one in results.requirements.not_checked() {
         lines.push(format!(
             "- **Not checked:** {}: {}.",

@@ -47,7 +47,6 @@ struct Proof {
     cured: Cured,
     /// An index into `Treatment::reruns`.
     rerun: usize,
-    /// The operations of each cure.
     operations: Vec<Vec<Operation>>,
 }
 
@@ -180,12 +179,8 @@ impl<'a> Treatment<'a> {
                 row: rerun,
                 cell,
             };
-            Vec::from_iter(
-                causes
-                    .find()
-                    .into_iter()
-                    .map(|cure| complete(self.base, &self.prerequisites, cure)),
-            )
+            let found = causes.find().into_iter();
+            Vec::from_iter(found.map(|cure| complete(self.base, &self.prerequisites, cure)))
         };
         let flows = Flows::of(self.base);
         let mut casualties = Vec::new();

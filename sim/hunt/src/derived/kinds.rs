@@ -60,7 +60,6 @@ impl Area {
 
 macro_rules! kinds {
     ($($kind:ident $name:literal $area:ident $action:ident $weight:ident $frequency:ident;)*) => {
-        /// A kind of derived fault.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
         pub(super) enum Kind {
             $($kind,)*

@@ -52,12 +52,8 @@ impl Search {
                 let origin = if attempt.is_at_start() { Duration::ZERO } else { at };
                 faults.extend(attempt.faults.iter().map(|fault| (moved(fault, origin, random), index)));
                 scenario = prepared(scenario, attempt, origin);
-                busy.extend(
-                    attempt
-                        .busy_periods()
-                        .into_iter()
-                        .map(|period| origin + period.start..origin + period.end),
-                );
+                let periods = attempt.busy_periods().into_iter();
+                busy.extend(periods.map(|period| origin + period.start..origin + period.end));
                 next = next.max(at + attempt.span());
                 end = end.max(at + attempt.length);
                 settle += attempt.settle;

@@ -46,7 +46,6 @@ const DRAWN_SPAN: Duration = seconds(40);
 /// The minimum of a command's load that must remain for an attempt that begins after the scenario's duration.
 const MIN_LOAD: Duration = seconds(5);
 
-/// The options of a search.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
     /// The seed that determines the order of all but the first few trials.
@@ -143,11 +142,8 @@ impl Search {
 
     /// Reorders the attempts so that those tried least by the earlier hunts in `table` come first.
     pub fn continue_from(&mut self, table: &FaultTable, seed: u64, repeats_opening: bool) {
-        let tried = Vec::from_iter(
-            self.attempts
-                .iter()
-                .map(|attempt| table.faults[&attempt.name()].tried.earlier),
-        );
+        let attempts = self.attempts.iter();
+        let tried = Vec::from_iter(attempts.map(|attempt| table.faults[&attempt.name()].tried.earlier));
         self.order = Order::new(&self.attempts, self.budget, seed, &tried, repeats_opening);
     }
 

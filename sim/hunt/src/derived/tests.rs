@@ -41,18 +41,11 @@ fn updates(count: u32) -> Updates {
 /// one row and inserts two.
 fn observation() -> Observation {
     let steady = [ApiKey::Fetch, ApiKey::Produce, ApiKey::EndTxn].map(|api| (api, step(20, 40)));
-    let insert = Call {
+    let call = |label: &str| Call {
         server: "db/1".to_owned(),
-        label: Some("INSERT".into()),
+        label: Some(label.into()),
     };
-    let select = Call {
-        label: Some("SELECT".into()),
-        ..insert.clone()
-    };
-    let post = Call {
-        label: Some("POST /audit".into()),
-        ..insert.clone()
-    };
+    let [insert, select, post] = ["INSERT", "SELECT", "POST /audit"].map(call);
     let billing = Client {
         steps: steady.into_iter().chain([(ApiKey::JoinGroup, step(1, 2))]).collect(),
         calls: [(insert, step(20, 400)), (select, step(20, 200)), (post, step(20, 20))].into(),
@@ -81,6 +74,10 @@ fn scenario(text: &str) -> Scenario {
     parse("billing", "billing.toml", text)
         .unwrap_or_else(|error| panic!("{}", error.render(false)))
         .scenario
+}
+
+fn search_in(text: &str, observation: &Observation) -> Search {
+    Search::new(&scenario(text), observation, &Options::default()).unwrap()
 }
 
 fn search(options: &Options) -> Search {
@@ -169,12 +166,8 @@ fn an_http_load_builds_backlogs_behind_its_server_and_is_never_a_target() {
         &format!("{} at billing: a backlog", Kind::BacklogFillsPoll.name()),
     );
     assert!(backlog.requests[0].count(backlog.duration) > 1_800.0);
-    assert!(
-        search
-            .attempts
-            .iter()
-            .all(|attempt| !attempt.name().contains("api: a backlog"))
-    );
+    let mut names = search.attempts.iter().map(Attempt::name);
+    assert!(names.all(|name| !name.contains("api: a backlog")));
     for derived in trials(&search) {
         let text = to_toml(&derived.scenario);
         assert_eq!(scenario(&text), derived.scenario, "{text}");
@@ -210,7 +203,7 @@ fn a_share_consumer_is_hit_at_its_acknowledgements_and_beyond_its_lock() {
             ..Client::default()
         };
         observation.clients.insert("billing/1".to_owned(), billing);
-        Search::new(&scenario(&text), &observation, &Options::default()).unwrap()
+        search_in(&text, &observation)
     };
     for api in [ApiKey::ShareFetch, ApiKey::ShareAcknowledge] {
         let search = search(api);
@@ -232,7 +225,7 @@ fn races_get_several_cores_unless_the_file_sets_them() {
     assert_eq!([trial.programs[0].cores, trial.programs[1].cores], [Some(4), None]);
     assert!(to_toml(&trial).contains("one_connection = true"));
     let text = SCENARIO.replace(r#"command = "billing""#, "command = 'billing', cores = 1");
-    let search = Search::new(&scenario(&text), &observation(), &Options::default()).unwrap();
+    let search = search_in(&text, &observation());
     assert_eq!(trial_with(&search, overtaken).programs[0].cores, Some(1));
 }
 
@@ -241,7 +234,7 @@ fn stalls_stay_far_below_the_session_timeout() {
     for (session, longest) in [(45, "200ms"), (3, "100ms")] {
         let mut observation = observation();
         observation.clients.get_mut("billing/1").unwrap().session_timeout = Some(seconds(session));
-        let search = Search::new(&scenario(SCENARIO), &observation, &Options::default()).unwrap();
+        let search = search_in(SCENARIO, &observation);
         let text = to_toml(&trial_with(&search, "threads-stall at billing: its threads"));
         assert!(text.contains(&format!("longest = \"{longest}\"")), "{text}");
     }
@@ -299,8 +292,7 @@ fn late_failures_are_forbidden_unless_the_file_names_them() {
         "expect = ['stuck-commit']",
         "at_most.stuck-commit = 1",
     ] {
-        let base = scenario(&format!("{line}{SCENARIO}"));
-        let search = Search::new(&base, &observation(), &Options::default()).unwrap();
+        let search = search_in(&format!("{line}{SCENARIO}"), &observation());
         assert_eq!(trials(&search).next().unwrap().scenario.forbid, ["late-failure"]);
     }
 }
@@ -327,7 +319,7 @@ fn inputs_are_aborted_only_if_no_reader_would_see_them() {
     for reads_uncommitted in [false, true] {
         let mut observation = observation();
         observation.clients.get_mut("billing/1").unwrap().reads_uncommitted = reads_uncommitted;
-        let search = Search::new(&scenario(SCENARIO), &observation, &Options::default()).unwrap();
+        let search = search_in(SCENARIO, &observation);
         let trial = trial_with(&search, "offset-gaps at the records of checkout (transactions)");
         let abort_rate = trial.producers[0].transactions.as_ref().unwrap().abort_rate;
         assert_eq!(abort_rate > 0.0, !reads_uncommitted);
@@ -374,13 +366,9 @@ fn a_store_is_killed_only_if_it_keeps_its_data_or_the_user_asks() {
         let mut observation = observation();
         observation.clients.get_mut("db/1").unwrap().file_writes = writes.into_iter().map(at).collect();
         let text = SCENARIO.replace(r#"command = "db""#, &format!("command = 'db'{key}"));
-        let search = Search::new(&scenario(&text), &observation, &Options::default()).unwrap();
-        let is_killed = search
-            .attempts
-            .iter()
-            .flat_map(Attempt::restarted)
-            .any(|name| name == "db/1");
-        assert_eq!(is_killed, reason.is_none());
+        let search = search_in(&text, &observation);
+        let mut restarted = search.attempts.iter().flat_map(Attempt::restarted);
+        assert_eq!(restarted.any(|name| name == "db/1"), reason.is_none());
         assert!(reason.is_none_or(|reason| is_left_out(&search, reason)));
         assert!(kinds(&search).is_superset(&[Kind::DependencyFrozen, Kind::LongOutage].into()));
     }
@@ -406,7 +394,7 @@ fn a_store_gets_disk_faults_only_if_it_promises_durability_or_the_user_asks() {
         let mut observation = observation();
         observation.clients.get_mut("db/1").unwrap().state = Some(updates(200));
         let text = SCENARIO.replace(r#"command = "db""#, &keys);
-        let search = Search::new(&scenario(&text), &observation, &Options::default()).unwrap();
+        let search = search_in(&text, &observation);
         let has_faults = search.attempts.iter().any(|attempt| attempt.target == "db: the disk");
         assert_eq!(has_faults, is_hit, "{keys}");
         assert_eq!(is_left_out(&search, "faults of the disk of db"), !is_hit, "{keys}");
@@ -551,12 +539,8 @@ fn changed_programs_get_the_opening_again_and_nothing_else() {
 fn the_first_pass_is_followed_by_overlaps_and_a_nemesis_that_spares_dependencies() {
     let search = seeded(0);
     let early: Vec<Derived> = trials(&search).skip(search.order.first_pass).take(4).collect();
-    assert!(
-        early
-            .iter()
-            .flat_map(|derived| &derived.groups)
-            .any(|group| group.len() > 1)
-    );
+    let mut groups = early.iter().flat_map(|derived| &derived.groups);
+    assert!(groups.any(|group| group.len() > 1));
     assert!(early.iter().any(|derived| derived.groups.is_empty()));
     for derived in trials(&search).filter(|derived| derived.groups.is_empty()) {
         let text = to_toml(&derived.scenario);
@@ -593,11 +577,8 @@ fn records_are_not_deleted_in_the_middle_of_a_pipeline() {
     billing.reads.insert(("invoices".to_owned(), 0));
     let is_spared = |end: &str| {
         let second = "{ input = 'invoices', sink = 'cat', match = 'key' }";
-        let base = scenario(&format!(
-            "{SCENARIO}pipelines = [{{ input = 'orders', {end}, match = 'key' }}, {second}]"
-        ));
-        let search = Search::new(&base, &observation, &Options::default()).unwrap();
-        is_left_out(&search, "the deletion of records in invoices")
+        let text = format!("{SCENARIO}pipelines = [{{ input = 'orders', {end}, match = 'key' }}, {second}]");
+        is_left_out(&search_in(&text, &observation), "the deletion of records in invoices")
     };
     assert!(is_spared("sink = 'cat'"));
     assert!(!is_spared("outputs = ['invoices']"));
@@ -610,7 +591,7 @@ fn faults_at_equivalent_steps_count_once() {
     billing
         .steps
         .extend([ApiKey::ApiVersions, ApiKey::Metadata].map(|api| (api, step(1, 1))));
-    let search = Search::new(&scenario(SCENARIO), &observation, &Options::default()).unwrap();
+    let search = search_in(SCENARIO, &observation);
     for (name, is_listed) in [
         ("message-lost at billing: Metadata request (2 s)", true),
         ("message-lost at billing: Metadata response (2 s)", false),
@@ -620,11 +601,8 @@ fn faults_at_equivalent_steps_count_once() {
         ("kill-before-request at billing: Metadata request", false),
         ("kill-before-request at billing: JoinGroup request", true),
     ] {
-        assert_eq!(
-            search.attempts.iter().any(|attempt| attempt.name() == name),
-            is_listed,
-            "{name}"
-        );
+        let has_attempt = search.attempts.iter().any(|attempt| attempt.name() == name);
+        assert_eq!(has_attempt, is_listed, "{name}");
     }
 }
 
@@ -634,10 +612,7 @@ fn more_faults_share_a_trial_if_starting_costs_more_than_working() {
         let mut observation = observation();
         let billing = observation.clients.get_mut("billing/1").unwrap();
         billing.steps.insert(ApiKey::Fetch, step(20, fetches));
-        Search::new(&scenario(SCENARIO), &observation, &Options::default())
-            .unwrap()
-            .order
-            .first_pass
+        search_in(SCENARIO, &observation).order.first_pass
     };
     assert!(first_pass(40) < first_pass(40_000));
 }
@@ -647,7 +622,7 @@ fn a_service_that_falls_behind_its_load_gets_the_time_to_catch_up() {
     let settle = |last_write, name| {
         let mut observation = observation();
         observation.clients.get_mut("billing/1").unwrap().last_write = Some(at(last_write));
-        let search = Search::new(&scenario(SCENARIO), &observation, &Options::default()).unwrap();
+        let search = search_in(SCENARIO, &observation);
         trial_with(&search, name).settle.as_secs()
     };
     for (name, load) in [

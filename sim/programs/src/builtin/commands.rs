@@ -6,8 +6,8 @@ use std::{env, io};
 use serde::Serialize;
 use sim_scenario::scenario::{Query, RowSource, Scenario, Selection, Time};
 
-use crate::builtin::{requests as load, stub};
-use crate::databases::{commands as databases, query};
+use crate::builtin::{requests, stub};
+use crate::databases::{self, query};
 use crate::gateway::{Command, MIN_SECRET_LEN_IN_LISTING, Watch};
 
 /// The first argument of a built-in program's process. The second is the program's kind.
@@ -24,7 +24,7 @@ pub fn run_if_builtin() -> Option<ExitCode> {
 pub fn install(scenario: &Scenario, time: Time, commands: &mut [Option<Command>]) -> io::Result<()> {
     for ((group, _), command) in scenario.instances().zip(commands[1..].iter_mut().flatten()) {
         if group.is_load {
-            set_builtin(command, load::KIND, &load::Plan::new(scenario)?)?;
+            set_builtin(command, requests::KIND, &requests::Plan::new(scenario)?)?;
             command.watch = Watch::Requests;
         } else if let Some(stub) = group.stub.clone() {
             let name = group.name.clone();
@@ -35,7 +35,7 @@ pub fn install(scenario: &Scenario, time: Time, commands: &mut [Option<Command>]
     for ((purpose, _), command) in scenario.queries().zip(queries) {
         match &scenario.read_by(purpose) {
             Some(RowSource::Database(requested)) => {
-                match databases::query_plan(scenario, requested, time) {
+                match databases::commands::query_plan(scenario, requested, time) {
                     // The user did not ask for this query, so do not fail. It then lists nothing, and the checks report
                     // that if they need it.
                     Err(_) if matches!(purpose, Query::Store(_)) => continue,

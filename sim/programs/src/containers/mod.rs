@@ -93,12 +93,8 @@ pub fn image_texts(scenario: &Scenario) -> Vec<(Role, String)> {
     let names = scenario.programs.iter().filter_map(|group| group.image.as_ref());
     for image in names.filter_map(|name| image(name, directory(scenario)).ok()) {
         let config = &image.config;
-        texts.extend(
-            config
-                .env
-                .iter()
-                .map(|(name, value)| (Role::Variable(name.clone()), value.clone())),
-        );
+        let variables = config.env.iter();
+        texts.extend(variables.map(|(name, value)| (Role::Variable(name.clone()), value.clone())));
         texts.push((Role::Script, [&config.entrypoint[..], &config.cmd].concat().join(" ")));
     }
     texts

@@ -118,7 +118,7 @@ pub enum Echo {
 }
 
 /// The addresses on which a trial listens.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Addresses {
     /// The URL of the schema registry.
     pub registry: String,

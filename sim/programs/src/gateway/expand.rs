@@ -103,12 +103,8 @@ mod tests {
         let variables = [("A".into(), "x".repeat(100_000).into())];
         let expanded = |word: &str, count| arguments(&vec![word.into(); count], &variables);
         assert_eq!(expanded("${A}", 20).unwrap()[19].len(), 100_000);
-        assert!(
-            expanded("${A}", 21)
-                .unwrap_err()
-                .to_string()
-                .starts_with("argument 20 is too long")
-        );
+        let error = expanded("${A}", 21).unwrap_err();
+        assert!(error.to_string().starts_with("argument 20 is too long"));
         assert!(expanded("${A}${A}", 1).is_err());
     }
 }

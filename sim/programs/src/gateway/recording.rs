@@ -27,7 +27,6 @@ const NO_CONNECTION: u64 = u64::MAX;
 pub struct Header {
     /// The version of Trial that made the recording. Only a version that produces the same digests can replay it.
     pub version: String,
-    /// The scenario's name.
     pub scenario: String,
     pub seed: u64,
     /// The host and ports that the clients connected to.

@@ -9,7 +9,6 @@ const MAX_HEADERS: usize = 128;
 /// An error status code and its message.
 pub type Rejection = (u16, String);
 
-/// A complete HTTP request.
 #[derive(Default)]
 pub struct Request {
     /// The method, in the case that the client used.
@@ -29,7 +28,6 @@ impl Request {
     }
 }
 
-/// A complete HTTP response.
 pub struct Response {
     pub status: u16,
     /// All headers except `Content-Length`. With `Connection: close`, the connection closes after this response.

@@ -120,12 +120,8 @@ fn service<'a>(scenario: &Scenario, name: &'a str) -> &'a str {
         name.trim_end_matches(|letter: char| letter.is_ascii_digit())
             .trim_end_matches(['-', '_'])
     }
-    let alike = Vec::from_iter(
-        scenario
-            .programs
-            .iter()
-            .filter(|program| stem(&program.name) == stem(name)),
-    );
+    let programs = scenario.programs.iter();
+    let alike = Vec::from_iter(programs.filter(|program| stem(&program.name) == stem(name)));
     match &alike[..] {
         [first, _, ..] if alike.iter().all(|other| other.command == first.command) => stem(name),
         _ => name,

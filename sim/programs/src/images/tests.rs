@@ -113,12 +113,12 @@ impl Fixture {
         self.blob(json!({"config": self.blob(configuration(architecture, layers)), "layers": blobs}).to_string())
     }
 
+    fn write(&self, name: &str, bytes: impl AsRef<[u8]>) {
+        fs::write(self.path(name), bytes).unwrap();
+    }
+
     fn index(&self, manifests: &[Value]) {
-        fs::write(
-            self.path("layout/index.json"),
-            json!({"manifests": manifests}).to_string(),
-        )
-        .unwrap();
+        self.write("layout/index.json", json!({"manifests": manifests}).to_string());
     }
 
     fn open(&self, name: &str, tag: Option<&str>) -> Result<Image, Error> {
@@ -131,6 +131,11 @@ impl Fixture {
     fn unpack(&self, layers: &[Vec<u8>]) -> Result<Image, Error> {
         self.index(&[self.manifest(native_architecture(), layers)]);
         self.open("layout", None)
+    }
+
+    #[track_caller]
+    fn refuses(&self, layers: &[Vec<u8>], words: &str) {
+        assert_refused(self.unpack(layers), words);
     }
 
     /// Writes the layout as `image.tar`, and returns its bytes.
@@ -204,10 +209,7 @@ fn no_layer_changes_a_file_outside_its_root() {
         let writes = ["door/.wh.mine", "door/.wh..wh..opq", "door/new", "alias"].map(|name| (Regular, name, "x"));
         let image = fixture.unpack(&[links.clone(), layer(&writes)]).unwrap();
         assert_eq!(files(&image.root.join(inside)), ["new=x"]);
-        assert_refused(
-            fixture.unpack(&[links, layer(&[(Link, "hard", "door/mine")])]),
-            "hard link",
-        );
+        fixture.refuses(&[links, layer(&[(Link, "hard", "door/mine")])], "hard link");
     }
     let mine = format!("{from_root}/mine");
     for entry in [
@@ -215,10 +217,10 @@ fn no_layer_changes_a_file_outside_its_root() {
         (Link, "hard", &mine),
         (Regular, ".wh...", ""),
     ] {
-        assert_refused(fixture.unpack(&[layer(&[entry])]), "could lead out of the image");
+        fixture.refuses(&[layer(&[entry])], "could lead out of the image");
     }
-    assert_refused(
-        fixture.unpack(&[layer(&[(Symlink, "a", "a"), (Regular, "a/b", "")])]),
+    fixture.refuses(
+        &[layer(&[(Symlink, "a", "a"), (Regular, "a/b", "")])],
         "failed to unpack",
     );
     assert_eq!(files(&outside), ["mine=safe"]);
@@ -230,7 +232,7 @@ fn every_format_gives_one_digest_that_is_unpacked_once() {
     let layers = [file("a", "1"), file("a", "1")];
     let fixture = Fixture::new();
     let digest = fixture.unpack(&layers).unwrap().digest;
-    fs::write(fixture.path("image.tgz"), gzip(&fixture.archive())).unwrap();
+    fixture.write("image.tgz", gzip(&fixture.archive()));
     for name in ["layout", "image.tar", "image.tgz", "image.tgz"] {
         assert_eq!(fixture.open(name, None).unwrap().digest, digest);
     }
@@ -239,13 +241,9 @@ fn every_format_gives_one_digest_that_is_unpacked_once() {
     let saved = Fixture::new();
     let index =
         json!([{"Config": "c.json", "RepoTags": ["docker.io/library/app:latest"], "Layers": ["1.tar", "blobs/2.tar"]}]);
-    fs::write(saved.path("layout/manifest.json"), index.to_string()).unwrap();
-    fs::write(
-        saved.path("layout/c.json"),
-        configuration(native_architecture(), &layers),
-    )
-    .unwrap();
-    fs::write(saved.path("layout/1.tar"), &layers[0]).unwrap();
+    saved.write("layout/manifest.json", index.to_string());
+    saved.write("layout/c.json", configuration(native_architecture(), &layers));
+    saved.write("layout/1.tar", &layers[0]);
     std::os::unix::fs::symlink("../1.tar", saved.path("layout/blobs/2.tar")).unwrap();
     saved.archive();
     let image = saved.open("image.tar", Some("app")).unwrap();
@@ -270,14 +268,8 @@ fn the_tag_and_the_platform_select_an_image() {
         manifest["annotations"] = json!({"org.opencontainers.image.ref.name": tag});
         manifest
     }));
-    assert!(
-        fixture
-            .open("layout", Some("both"))
-            .unwrap()
-            .root
-            .join(native_architecture())
-            .exists()
-    );
+    let both = fixture.open("layout", Some("both")).unwrap();
+    assert!(both.root.join(native_architecture()).exists());
     assert_refused(fixture.open("layout", Some("foreign")), "built for \"linux/s390x\"");
     assert_refused(
         fixture.open("layout", Some("other")),
@@ -293,7 +285,7 @@ fn an_archive_from_another_machine_is_searched_for_this_ones_image() {
     let fixture = Fixture::new();
     let config = configuration("s390x", &[]);
     let saved = json!([{"Config": format!("blobs/sha256/{}", digest::of(config.as_bytes()))}]);
-    fs::write(fixture.path("layout/manifest.json"), saved.to_string()).unwrap();
+    fixture.write("layout/manifest.json", saved.to_string());
     let foreign = fixture.manifest("s390x", &[]);
     let signature = fixture.blob(json!({"artifactType": "signature", "config": fixture.blob("{}")}).to_string());
     let mut tuned = fixture.manifest(native_architecture(), &[file("tuned", "")]);
@@ -316,7 +308,7 @@ fn a_layer_may_lack_its_padding_but_no_byte_of_a_file() {
         assert_eq!(files(&image.root), ["a=123"]);
     }
     for length in [400, 512, 514] {
-        assert_refused(fixture.unpack(&[full[..length].to_vec()]), "cut short");
+        fixture.refuses(&[full[..length].to_vec()], "cut short");
     }
 }
 
@@ -347,7 +339,7 @@ fn damage_is_refused_and_leaves_no_entry() {
     }
     let archive = file("index.json", "{}");
     for bytes in [&archive[..513], &gzip(&archive)[..30], &[b'x'; 2_000]] {
-        fs::write(fixture.path("image.tar"), bytes).unwrap();
+        fixture.write("image.tar", bytes);
         assert_refused(fixture.open("image.tar", None), "it is damaged");
     }
     fixture.index(&[json!({"digest": "sha256:../../../outside"})]);
@@ -361,18 +353,12 @@ fn sizes_have_limits() {
     fixture.cache.limits.image_bytes = 10;
     fixture.cache.limits.image_files = 2;
     fixture.unpack(&[file("a", "12345"), file("b", "12345")]).unwrap();
-    assert_refused(
-        fixture.unpack(&[file("a", "12345"), file("b", "123456")]),
-        "limit of 10 B",
-    );
-    assert_refused(
-        fixture.unpack(&["a", "b", "c"].map(|name| file(name, ""))),
-        "limit of 2 files",
-    );
+    fixture.refuses(&[file("a", "12345"), file("b", "123456")], "limit of 10 B");
+    fixture.refuses(&["a", "b", "c"].map(|name| file(name, "")), "limit of 2 files");
     fs::write(fixture.path("image.tgz"), gzip(&[0; 11])).unwrap();
     assert_refused(fixture.open("image.tgz", None), "limit of 10 B");
     let long_name = layer(&[(GNULongName, "name", &"a".repeat(2 << 20)), (Regular, "a", "")]);
-    assert_refused(fixture.unpack(&[long_name]), "headers are too long");
+    fixture.refuses(&[long_name], "headers are too long");
     assert_eq!(fixture.entries(), 1);
 }
 

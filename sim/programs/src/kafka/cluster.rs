@@ -87,7 +87,6 @@ pub struct Node {
 }
 
 impl Cluster {
-    /// The cluster that a scenario describes.
     pub fn new(kafka: &Installation, scenario: &Scenario, layout: Layout) -> Result<Cluster, Error> {
         let config = &scenario.cluster.config;
         let mut common = BTreeMap::from(SMALL_NODE.map(|(key, value)| (key.to_owned(), value.to_owned())));

@@ -262,11 +262,8 @@ pub fn secret_values(scenario: &Scenario, arguments: &[OsString]) -> Vec<String>
     }
     let mut texts = attached.program_texts();
     texts.extend(crate::containers::image_texts(&attached));
-    texts.extend(
-        arguments
-            .windows(2)
-            .map(|pair| (Role::ArgumentAfter(pair[0].clone()), pair[1].clone())),
-    );
+    let pairs = arguments.windows(2);
+    texts.extend(pairs.map(|pair| (Role::ArgumentAfter(pair[0].clone()), pair[1].clone())));
     for (role, text) in texts {
         for secret in detect::find(&role, &text) {
             let value = &text[secret.range];

@@ -30,7 +30,6 @@ pub fn inherited() -> Vec<(String, String)> {
     secrets
 }
 
-/// The names of the placeholders in a text.
 pub(super) fn placeholders(text: &str) -> BTreeSet<&str> {
     text.split(OPENING)
         .skip(1)

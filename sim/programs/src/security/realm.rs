@@ -166,11 +166,8 @@ impl Realm {
     pub fn variables(&self, folder: &Path) -> Vec<(OsString, OsString)> {
         let mut variables = vec![("TRIAL_CREDENTIALS".into(), folder.into())];
         variables.extend(self.files(folder).ca.map(|path| ("TRIAL_CA".into(), path.into())));
-        variables.extend(
-            self.variables
-                .iter()
-                .map(|(name, password)| (name.into(), password.into())),
-        );
+        let passwords = self.variables.iter();
+        variables.extend(passwords.map(|(name, password)| (name.into(), password.into())));
         variables
     }
 

@@ -65,7 +65,6 @@ pub enum ChangeKind {
     },
 }
 
-/// The effects of a power loss.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct Loss {
     /// The undone changes, earliest first.

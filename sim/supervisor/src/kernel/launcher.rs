@@ -116,7 +116,6 @@ pub struct Launch {
     pub argv: Vec<OsString>,
     /// The working directory. `None` uses the supervisor's.
     pub directory: Option<PathBuf>,
-    /// The program's complete environment.
     pub environment: BTreeMap<OsString, OsString>,
     /// The contents of standard input. `None` means empty.
     pub input: Option<Vec<u8>>,

@@ -186,7 +186,6 @@ pub fn awaited_signals(tracee: Tracee, fd: i32) -> u64 {
     members.fold(mask(&outer), |signals, member| signals | mask(&info(member)))
 }
 
-/// The process that a pidfd refers to.
 pub fn pidfd_process(tracee: Tracee, fd: i32) -> Option<Tracee> {
     let info = fs::read_to_string(format!("/proc/{}/fdinfo/{fd}", tracee.0)).ok()?;
     info.lines()

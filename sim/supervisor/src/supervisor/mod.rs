@@ -57,7 +57,6 @@ const SLICES_PER_POLL: u32 = 16;
 /// The file that backs the vDSO's data page, in the trial's folder.
 const PAGE: &str = ".clock";
 
-/// The options of a [`Supervisor`].
 #[derive(Clone, Debug)]
 pub struct Options {
     /// The seed for the order in which threads run.

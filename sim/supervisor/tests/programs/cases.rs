@@ -10,7 +10,7 @@ use std::time::Duration;
 use libtest_mimic::Trial;
 use sim_supervisor::{Event, FileUse};
 
-use crate::harness::{CLOCKS, SECOND, Setup, program};
+use crate::harness::{CLOCKS, SECOND, Setup, program, trial};
 
 /// Each program, and its output. Times are whole seconds since its start.
 const EXPECTED: &[(&str, &str)] = &[
@@ -59,21 +59,12 @@ const EXPECTED: &[(&str, &str)] = &[
 ];
 
 pub fn all() -> Vec<Trial> {
-    let test = |name: String, test: Box<dyn FnOnce() + Send>| {
-        Trial::test(name, || {
-            test();
-            Ok(())
-        })
-    };
     let mut tests = Vec::new();
     for &(name, expected) in EXPECTED {
-        tests.push(test(
-            format!("prints::{name}"),
-            Box::new(move || prints(name, expected)),
-        ));
+        tests.push(trial(format!("prints::{name}"), move || prints(name, expected)));
     }
     macro_rules! add {
-        ($($test:ident,)+) => { $(tests.push(test(stringify!($test).to_owned(), Box::new($test)));)+ };
+        ($($test:ident,)+) => { $(tests.push(trial(stringify!($test), $test));)+ };
     }
     add![
         the_seed_decides_the_order_of_threads,
@@ -106,11 +97,7 @@ pub fn all() -> Vec<Trial> {
 pub fn prints(name: &str, expected: &str) {
     let arguments = [name];
     for (seed, namespaces) in [(1, true), (2, false), (3, true)] {
-        let setup = Setup {
-            seed,
-            namespaces,
-            ..program(&arguments)
-        };
+        let setup = program(&arguments).seed(seed).namespaces(namespaces);
         let (first, second) = (setup.run(), setup.run());
         assert_eq!(first.printed(), expected, "seed {seed}");
         assert_eq!(first.summary.warnings, [""; 0]);
@@ -121,23 +108,13 @@ pub fn prints(name: &str, expected: &str) {
 }
 
 fn outputs(name: &str) -> BTreeSet<String> {
-    let output = |seed| {
-        Setup {
-            seed,
-            ..program(&[name])
-        }
-        .run()
-        .printed()
-        .to_owned()
+    let output = |seed| program(&[name]).seed(seed).run().printed().to_owned();
+    let repeated = |seed| {
+        let first = output(seed);
+        assert_eq!(first, output(seed));
+        first
     };
-    (0..6)
-        .map(output)
-        .zip(0..)
-        .map(|(first, seed)| {
-            assert_eq!(first, output(seed));
-            first
-        })
-        .collect()
+    (0..6).map(repeated).collect()
 }
 
 fn the_seed_decides_the_order_of_threads() {
@@ -178,11 +155,7 @@ fn clock_faults_move_deadlines() {
 
 fn sigterm_reaches_the_main_thread() {
     for seed in 0..8 {
-        let run = Setup {
-            seed,
-            ..program(&["handles_sigterm"])
-        }
-        .run_with(|session| {
+        let run = program(&["handles_sigterm"]).seed(seed).run_with(|session| {
             session.run_until(5 * SECOND + SECOND / 10);
             session.supervisor.terminate(session.program);
         });
@@ -212,10 +185,7 @@ fn shared_memory_neither_collides_nor_outlasts_a_run() {
     let tag = (1_000_000 + std::process::id()).to_string();
     let arguments = ["shares-memory", &tag];
     for namespaces in [true, false] {
-        let setup = Setup {
-            namespaces,
-            ..program(&arguments)
-        };
+        let setup = program(&arguments).namespaces(namespaces);
         let run = setup.run_with(|session| {
             session.run_until(SECOND);
             assert_eq!(setup.run().printed(), "[true, true]");
@@ -343,11 +313,7 @@ fn parallel_runs_share_no_port() {
 
 fn a_process_of_the_host_cannot_be_signalled() {
     let pid = std::process::id().to_string();
-    let run = Setup {
-        namespaces: false,
-        ..program(&["probes", &pid])
-    }
-    .run();
+    let run = program(&["probes", &pid]).namespaces(false).run();
     assert_eq!(run.printed(), format!("Some({})", libc::ESRCH));
 }
 
@@ -367,9 +333,6 @@ fn a_changed_input_shows_in_the_journal() {
 }
 
 fn process_ids_repeat_and_work_without_namespaces() {
-    let setup = Setup {
-        namespaces: false,
-        ..program(&["uses_ids"])
-    };
+    let setup = program(&["uses_ids"]).namespaces(false);
     assert_eq!(setup.run().printed(), "process 5000001, child 5000002, thread 5000003");
 }

@@ -1,18 +1,59 @@
 //! Runs one program to completion, optionally controlled by a script.
 
+use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::fs::File;
-use std::io::Read;
+use std::io::{self, Read};
 use std::os::fd::AsFd;
 use std::process::ExitStatus;
+use std::sync::Arc;
 use std::time::Duration;
 
-use sim_supervisor::{Clock, Clocks, Event, Launch, Nanos, Options, ProgramId, RunReport, Supervisor};
+use libtest_mimic::Trial;
+use sim_supervisor::{
+    Clock, Clocks, Event, HostId, Launch, Nanos, Options, ProgramId, RunReport, Snapshots, Supervisor,
+};
 
 pub const SECOND: Nanos = 1_000_000_000;
 pub const CLOCKS: Clocks = Clocks {
     monotonic: Clock::starting_at(1_000 * SECOND),
     wall: Clock::starting_at(1_700_000_000 * SECOND),
 };
+
+/// A test that fails only by panicking.
+pub fn trial(name: impl Into<String>, test: impl FnOnce() + Send + 'static) -> Trial {
+    Trial::test(name, || {
+        test();
+        Ok(())
+    })
+}
+
+/// The program `job/1`, with one core on the first host.
+pub fn job(argv: Vec<OsString>) -> Launch {
+    Launch {
+        name: "job/1".to_owned(),
+        argv,
+        host: HostId(0),
+        cores: 1,
+        root: None,
+        input: None,
+        directory: None,
+        environment: BTreeMap::new(),
+    }
+}
+
+/// Starts a supervisor, which is warm if there are snapshots.
+pub fn start(seed: u64, namespaces: bool, snapshots: Option<Arc<Snapshots>>) -> io::Result<Supervisor> {
+    let options = Options {
+        seed,
+        busy_limit: Duration::from_secs(5),
+        namespaces,
+    };
+    match snapshots {
+        Some(snapshots) => Supervisor::start_warm(&options, snapshots),
+        None => Supervisor::start(&options),
+    }
+}
 
 pub struct Session {
     pub supervisor: Supervisor,
@@ -46,6 +87,14 @@ pub fn program<'a>(arguments: &'a [&'a str]) -> Setup<'a> {
 }
 
 impl Setup<'_> {
+    pub fn seed(self, seed: u64) -> Self {
+        Setup { seed, ..self }
+    }
+
+    pub fn namespaces(self, namespaces: bool) -> Self {
+        Setup { namespaces, ..self }
+    }
+
     pub fn run(self) -> RunResult {
         self.run_with(|_| ())
     }
@@ -60,23 +109,13 @@ impl Setup<'_> {
             };
             let mut supervisor = Supervisor::start(&options).unwrap();
             let executable = [std::env::current_exe().unwrap().into(), "--program".into()];
-            let launch = Launch {
-                name: "job/1".to_owned(),
-                argv: executable
-                    .into_iter()
-                    .chain(self.arguments.iter().map(Into::into))
-                    .collect(),
-                host: sim_supervisor::HostId(0),
-                cores: 1,
-                root: None,
-                input: None,
-                directory: Some(supervisor.inner_folder().to_owned()),
-                environment: [
-                    ("PATH".into(), std::env::var_os("PATH").unwrap()),
-                    ("TMPDIR".into(), supervisor.inner_folder().join("tmp").into()),
-                ]
-                .into(),
-            };
+            let arguments = self.arguments.iter().map(Into::into);
+            let mut launch = job(executable.into_iter().chain(arguments).collect());
+            launch.directory = Some(supervisor.inner_folder().to_owned());
+            launch.environment = BTreeMap::from([
+                ("PATH".into(), std::env::var_os("PATH").unwrap()),
+                ("TMPDIR".into(), supervisor.inner_folder().join("tmp").into()),
+            ]);
             let (program, pipes) = supervisor.spawn(&launch, self.seed, CLOCKS).unwrap();
             pipes
                 .iter()
@@ -109,7 +148,7 @@ impl Session {
     pub fn run_until(&mut self, time: Nanos) -> Event {
         let mut is_closed = false;
         // A pipe at EOF is always readable, so watch an idle pipe once standard output is closed.
-        let (idle, _writer) = std::io::pipe().unwrap();
+        let (idle, _writer) = io::pipe().unwrap();
         loop {
             let watched = if is_closed { idle.as_fd() } else { self.stdout.as_fd() };
             match self.supervisor.run(time, watched) {

@@ -43,6 +43,18 @@ fn timespec(tv_sec: i64) -> libc::timespec {
     libc::timespec { tv_sec, tv_nsec: 0 }
 }
 
+fn timer_setting(first: i64, interval: i64) -> libc::itimerspec {
+    libc::itimerspec {
+        it_interval: timespec(interval),
+        it_value: timespec(first),
+    }
+}
+
+fn readable(fd: i32, revents: i16) -> libc::pollfd {
+    let events = libc::POLLIN;
+    libc::pollfd { fd, events, revents }
+}
+
 /// Runs `work` in a child process, which exits with its result.
 fn fork(work: impl FnOnce() -> i32) -> i32 {
     match unsafe { libc::fork() } {
@@ -206,11 +218,7 @@ fn pipe() {
 fn spins_on_poll() {
     let (reader, mut writer) = UnixStream::pair().unwrap();
     after(5, move || writer.write_all(b"x").unwrap());
-    let mut entry = libc::pollfd {
-        fd: reader.as_raw_fd(),
-        events: libc::POLLIN,
-        revents: 0,
-    };
+    let mut entry = readable(reader.as_raw_fd(), 0);
     let mut is_empty = || unsafe { libc::poll(&raw mut entry, 1, 0) } == 0;
     let before = Instant::now();
     assert!(is_empty() && before.elapsed() < Duration::from_micros(50));
@@ -228,11 +236,7 @@ fn polls() {
         writer.write_all(b"x").unwrap();
         sleep(100);
     });
-    let mut entry = libc::pollfd {
-        fd,
-        events: libc::POLLIN,
-        revents: -1,
-    };
+    let mut entry = readable(fd, -1);
     print!("poll {} at {}", unsafe { libc::poll(&raw mut entry, 1, 2_000) }, now());
     assert_eq!(entry.revents, 0);
     let mut timeout = libc::timeval {
@@ -293,42 +297,27 @@ fn fifo() {
 fn alarm() {
     count_signals(libc::SIGALRM, 0);
     let mut left = timespec(0);
-    unsafe {
-        libc::alarm(2);
-        assert_eq!(
-            libc::nanosleep(
-                &libc::timespec {
-                    tv_sec: 10,
-                    tv_nsec: 500_000_000
-                },
-                &raw mut left
-            ),
-            -1
-        );
-    }
+    let time = libc::timespec {
+        tv_sec: 10,
+        tv_nsec: 500_000_000,
+    };
+    unsafe { libc::alarm(2) };
+    assert_eq!(unsafe { libc::nanosleep(&raw const time, &raw mut left) }, -1);
     assert_eq!(io::Error::last_os_error().kind(), io::ErrorKind::Interrupted);
     print!("sleep failed with EINTR at {}, {} left", now(), left.tv_sec);
     let second = libc::timeval { tv_sec: 1, tv_usec: 0 };
-    unsafe {
-        libc::setitimer(
-            libc::ITIMER_REAL,
-            &libc::itimerval {
-                it_interval: second,
-                it_value: second,
-            },
-            null_mut(),
-        )
+    let setting = libc::itimerval {
+        it_interval: second,
+        it_value: second,
     };
+    unsafe { libc::setitimer(libc::ITIMER_REAL, &raw const setting, null_mut()) };
     thread::sleep(Duration::from_millis(3_500));
     println!(", {} ticks by {}", SIGNALS.load(Ordering::Relaxed) - 1, now());
 }
 
 fn timerfd() {
     let mut timer = unsafe { File::from_raw_fd(libc::timerfd_create(libc::CLOCK_MONOTONIC, 0)) };
-    let setting = libc::itimerspec {
-        it_interval: timespec(1),
-        it_value: timespec(2),
-    };
+    let setting = timer_setting(2, 1);
     unsafe { libc::timerfd_settime(timer.as_raw_fd(), 0, &raw const setting, null_mut()) };
     let mut ticks = || {
         let mut count = [0; 8];
@@ -347,15 +336,7 @@ fn posix_timer() {
         (event.sigev_notify, event.sigev_signo) = (libc::SIGEV_SIGNAL, libc::SIGRTMIN());
         event.sigev_value.sival_ptr = 7 as _;
         libc::timer_create(libc::CLOCK_MONOTONIC, &raw mut event, &raw mut timer);
-        libc::timer_settime(
-            timer,
-            0,
-            &libc::itimerspec {
-                it_interval: timespec(0),
-                it_value: timespec(4),
-            },
-            null_mut(),
-        );
+        libc::timer_settime(timer, 0, &timer_setting(4, 0), null_mut());
         assert_eq!(
             libc::sigtimedwait(&raw const set, &raw mut info, null()),
             libc::SIGRTMIN()
@@ -606,10 +587,7 @@ fn caches() {
 fn copied_timerfd() {
     let create = || unsafe { File::from_raw_fd(libc::timerfd_create(libc::CLOCK_MONOTONIC, 0)) };
     let arm = |timer: &File| {
-        let setting = libc::itimerspec {
-            it_interval: timespec(0),
-            it_value: timespec(2),
-        };
+        let setting = timer_setting(2, 0);
         unsafe { libc::timerfd_settime(timer.as_raw_fd(), 0, &raw const setting, null_mut()) }
     };
     let original = create();
@@ -818,11 +796,7 @@ fn looks_up(names: &[String]) {
     let server = format!("{}:53", configuration.split_whitespace().nth(1).unwrap());
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     socket.set_nonblocking(true).unwrap();
-    let mut watched = libc::pollfd {
-        fd: socket.as_raw_fd(),
-        events: libc::POLLIN,
-        revents: 0,
-    };
+    let mut watched = readable(socket.as_raw_fd(), 0);
     socket.send_to(b"malformed", &server).unwrap();
     assert_eq!(unsafe { libc::poll(&raw mut watched, 1, 5_000) }, 0);
     let query = |name: &str| {

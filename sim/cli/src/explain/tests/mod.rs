@@ -9,8 +9,9 @@ use sim_events::checks::QUIRK_CHECKS;
 use sim_scenario::faults::APIS;
 use sim_scenario::faults::registry::{RANDOM_FAULTS, REGISTRY};
 use sim_scenario::faults::target::TARGETS;
+use sim_scenario::scenario::Scenario;
 use sim_scenario::scenario::examples::FULL;
-use sim_scenario::scenario::keys::{NamedValue, VALUES, sections};
+use sim_scenario::scenario::keys::{VALUES, sections};
 use sim_scenario::scenario::measures::Quantity;
 use sim_scenario::scenario::parse::parse;
 use sim_scenario::toml_file::kafka_keys;
@@ -62,9 +63,10 @@ fn example(text: &str) -> String {
 }
 
 #[track_caller]
-fn assert_parses(text: &str) {
-    if let Err(error) = parse("s", "s.toml", text) {
-        panic!("{}\n{text}", error.render(false));
+fn assert_parses(text: &str) -> Scenario {
+    match parse("s", "s.toml", text) {
+        Ok(parsed) => parsed.scenario,
+        Err(error) => panic!("{}\n{text}", error.render(false)),
     }
 }
 
@@ -122,12 +124,7 @@ fn every_check_is_accepted_by_id_and_name_wherever_checks_are_named() {
     for check in Check::ALL {
         let mut read = Vec::new();
         for name in [check.id(), check.name()] {
-            let scenario = |line: &str| {
-                let text = scenario_with("", line);
-                parse("s", "s.toml", &text)
-                    .unwrap_or_else(|error| panic!("{}", error.render(false)))
-                    .scenario
-            };
+            let scenario = |line: &str| assert_parses(&scenario_with("", line));
             let filter: Filter = format!("check:{name}").parse().expect("a filter");
             let named = [
                 scenario(&format!("expect = [\"{name}\"]")),
@@ -139,8 +136,7 @@ fn every_check_is_accepted_by_id_and_name_wherever_checks_are_named() {
                 let only = std::slice::from_ref(&filter);
                 assert!(crate::filter::selects(only, scenario), "{name}: {scenario:?}");
             }
-            let snippet = sim_runner::Trial::from_toml(&scenario_with("", &format!("expect = [\"{name}\"]")));
-            assert!(format!("{snippet:?}").contains(check.id()) || !check.id().is_empty());
+            assert_parses(&scenario_with("", &format!("expect = [\"{name}\"]")));
             read.push((named, explained(name).contains(&check.title())));
         }
         assert!(
@@ -308,7 +304,7 @@ fn every_table_is_explained() {
         }
         let example = example(&text);
         match section.name {
-            "" => assert_parses(&example),
+            "" => drop(assert_parses(&example)),
             // The example must be an excerpt of the full scenario, which is parsed above.
             _ => assert!(plain(&FULL).contains(&plain(&example)), "{example}"),
         }
@@ -356,12 +352,7 @@ fn every_key_is_explained() {
 #[ignore = "long"]
 fn every_word_behind_a_key_is_explained() {
     for value in VALUES {
-        let NamedValue {
-            key,
-            word,
-            meaning,
-            allows,
-        } = value;
+        let (key, word, meaning, allows) = (value.key, value.word, value.meaning, value.allows);
         let text = text_of(word, &format!("{word} (value of `{key}`)"));
         assert!(text.contains(meaning) && text.contains(allows), "{text}");
         for known in quoted(allows) {
@@ -371,136 +362,86 @@ fn every_word_behind_a_key_is_explained() {
         assert!(snippet.contains(&format!("  {word:?}: {meaning}")), "{snippet}");
         let example = line(&text, "example:");
         assert!(example.contains(&format!("\"{word}\"")), "{example}");
-        match *key {
-            "expect" | "evidence" | "time" => assert_parses(&scenario_with("", example)),
-            "programs.stub.kind" => assert_parses(&format!("[[programs]]\nname = 'api'\nstub = {{ {example} }}")),
-            "programs.database" | "programs.stub" => assert_parses(&format!("[[programs]]\nname = 'db'\n{example}")),
-            "programs.database.kind" => {
-                assert_parses(&format!("[[programs]]\nname = 'db'\ndatabase = {{ {example} }}"))
-            }
-            "programs.restart" => {
-                assert_parses(&scenario_with(
-                    "",
-                    &format!(r#"programs = [{{ name = "job", command = "job", {example} }}]"#),
-                ));
-            }
+        let top = |lines: &str| scenario_with("", lines);
+        let entry = |list: &str, keys: &str| top(&format!("{list} = [{{ {keys} }}]"));
+        let worker = |keys: &str| entry("workers", &format!("name = 'w', topics = ['orders'], {keys}"));
+        let fault = |keys: &str| entry("faults", &format!("at = '1s', {keys}"));
+        let topic = |name: &str| format!("[[topics]]\nname = '{name}'\n");
+        let scenario = match key {
+            "expect" | "evidence" | "time" => top(example),
+            "programs.stub.kind" => format!("[[programs]]\nname = 'api'\nstub = {{ {example} }}"),
+            "programs.database" | "programs.stub" => format!("[[programs]]\nname = 'db'\n{example}"),
+            "programs.database.kind" => format!("[[programs]]\nname = 'db'\ndatabase = {{ {example} }}"),
+            "programs.restart" => entry("programs", &format!("name = 'job', command = 'job', {example}")),
             "pipelines.guarantee" | "pipelines.order" => {
                 let pipeline = format!(r#"input = "orders", outputs = ["out"], match = "key", {example}"#);
-                let topic = "[[topics]]\nname = \"out\"\n";
-                assert_parses(&(scenario_with("", &format!("pipelines = [{{ {pipeline} }}]")) + topic));
+                entry("pipelines", &pipeline) + &topic("out")
             }
             "pipelines.aggregate.function" => {
-                let operand = if *word == "count" { "" } else { ", of = 'value'" };
-                let pipeline =
+                let operand = if word == "count" { "" } else { ", of = 'value'" };
+                let keys =
                     format!("input = 'orders', sink = 'cat', match = 'key', aggregate = {{ {example}{operand} }}");
-                assert_parses(&scenario_with("", &format!("pipelines = [{{ {pipeline} }}]")));
+                entry("pipelines", &keys)
             }
             "security.protocol" | "security.client_auth" => {
-                assert_parses(&scenario_with(
-                    "",
-                    &format!(r#"security = {{ users = [{{ name = "app" }}], {example} }}"#),
-                ));
+                top(&format!(r#"security = {{ users = [{{ name = "app" }}], {example} }}"#))
             }
-            "schemas.format" => {
-                let schema = format!(r#"subject = "s", file = "s", {example}"#);
-                assert_parses(&scenario_with("", &format!("schemas = [{{ {schema} }}]")));
-            }
-            "producers.keys" => assert_parses(&scenario_with("producers", example)),
-            "cluster.version" => assert_parses(&format!("[cluster]\n{example}")),
-            "workers.share.on_failure" => {
-                let worker = format!("name = 'w', topics = ['orders'], share = {{ {example} }}");
-                assert_parses(&scenario_with("", &format!("workers = [{{ {worker} }}]")));
-            }
-            "cluster.hardware" => assert_parses(&scenario_with("cluster", example)),
-            "cluster.hardware.profile" => {
-                assert_parses(&scenario_with("cluster", &format!("hardware = {{ {example} }}")))
-            }
-            key if key.starts_with("producers.config") => assert_parses(&scenario_with("producers", example)),
-            key if key.starts_with("consumers.config") => assert_parses(&scenario_with("consumers", example)),
-            key if key.starts_with("cluster.config") => assert_parses(&scenario_with("cluster", example)),
-            key if key.starts_with("topics.config") => assert_parses(&scenario_with("topics", example)),
-            "producers.keys.distribution" => {
-                assert_parses(&scenario_with(
-                    "producers",
-                    &format!("keys = {{ {example}, count = 10 }}"),
-                ));
-            }
+            "schemas.format" => entry("schemas", &format!("subject = 's', file = 's', {example}")),
+            "producers.keys" => scenario_with("producers", example),
+            "cluster.version" => format!("[cluster]\n{example}"),
+            "workers.share.on_failure" => worker(&format!("share = {{ {example} }}")),
+            "cluster.hardware" => scenario_with("cluster", example),
+            "cluster.hardware.profile" => scenario_with("cluster", &format!("hardware = {{ {example} }}")),
+            key if key.starts_with("producers.config") => scenario_with("producers", example),
+            key if key.starts_with("consumers.config") => scenario_with("consumers", example),
+            key if key.starts_with("cluster.config") => scenario_with("cluster", example),
+            key if key.starts_with("topics.config") => scenario_with("topics", example),
+            "producers.keys.distribution" => scenario_with("producers", &format!("keys = {{ {example}, count = 10 }}")),
             key if key.starts_with("producers.rate_file") => {
                 let file = format!("rate_file = {{ path = \"a.csv\", {example} }}");
                 let producers = format!("producers = [{{ name = \"f\", topic = \"orders\", {file} }}]");
                 // The parser only looks for the file after accepting the keys, so this error shows that the example is
                 // valid.
                 let error = parse("example", "example.toml", &producers).expect_err("text has no files");
-                assert!(
-                    error.render(false).contains("only a scenario file can name"),
-                    "{example}"
-                );
+                let message = error.render(false);
+                assert!(message.contains("only a scenario file can name"), "{example}");
+                continue;
             }
             key if key.starts_with("consumers.schedule") => {
                 let then = match key.ends_with(".pause") {
                     true => ", { at = \"6s\", resume = \"all\" }",
                     false => "",
                 };
-                let schedule = format!("schedule = [{{ at = \"5s\", {example} }}{then}]");
-                assert_parses(&scenario_with("consumers", &schedule));
+                scenario_with("consumers", &format!("schedule = [{{ at = '5s', {example} }}{then}]"))
             }
-            "measures.aggregate" => {
-                assert_parses(&scenario_with(
-                    "",
-                    &format!("measures = [{{ that = \"sent()\", below = 9, {example} }}]"),
-                ));
-            }
+            "measures.aggregate" => entry("measures", &format!("that = 'sent()', below = 9, {example}")),
             key if key.starts_with("producers.transactions") => {
                 let keys = format!("config = {{ \"transactional.id\" = \"t\" }}\ntransactions = {{ {example} }}");
-                assert_parses(&scenario_with("producers", &keys));
+                scenario_with("producers", &keys)
             }
             key if key.starts_with("workers.transactions") => {
-                let keys = format!("commit = \"transaction\", transactions = {{ {example} }}");
-                assert_parses(&scenario_with(
-                    "",
-                    &format!("workers = [{{ name = \"w\", topics = [\"orders\"], {keys} }}]"),
-                ));
+                worker(&format!("commit = 'transaction', transactions = {{ {example} }}"))
             }
-            "workers.commit" => assert_parses(&scenario_with(
-                "",
-                &format!("workers = [{{ name = \"w\", topics = [\"orders\"], {example} }}]"),
-            )),
+            "workers.commit" => worker(example),
             "workers.program" => {
-                let needed = match *word {
+                let needed = match word {
                     "retry-topic" => ", retry_topic = \"retry\", dead_letter_topic = \"dead\"",
                     "aggregator" | "transform" => ", output_topic = \"counts\"",
                     _ => "",
                 };
-                let topics = ["retry", "dead", "counts"].map(|name| format!("[[topics]]\nname = \"{name}\"\n"));
-                let worker = format!("workers = [{{ name = \"w\", topics = [\"orders\"], {example}{needed} }}]");
-                assert_parses(&format!("{}{}", scenario_with("", &worker), topics.concat()));
+                worker(&format!("{example}{needed}")) + &["retry", "dead", "counts"].map(topic).concat()
             }
-            "faults.elect_leaders.type" => {
-                assert_parses(&scenario_with(
-                    "",
-                    &format!("faults = [{{ at = '1s', elect_leaders = {{ {example} }} }}]"),
-                ));
-            }
+            "faults.elect_leaders.type" => fault(&format!("elect_leaders = {{ {example} }}")),
             "faults.reset_offsets.to" => {
-                let workers = "workers = [{ name = 'w', topics = ['orders'] }]";
-                let fault = format!("faults = [{{ at = '1s', reset_offsets = {{ group = 'w', {example} }} }}]");
-                assert_parses(&scenario_with("", &format!("{workers}\n{fault}")));
+                let reset = fault(&format!("reset_offsets = {{ group = 'w', {example} }}"));
+                format!("workers = [{{ name = 'w', topics = ['orders'] }}]\n{reset}")
             }
             "faults.throttle_replication.side" => {
                 let throttle = format!(r#"topic = "orders", rate = "1MB/s", {example}"#);
-                let fault = format!(r#"faults = [{{ at = "1s", throttle_replication = {{ {throttle} }} }}]"#);
-                assert_parses(&scenario_with("", &fault));
+                fault(&format!("throttle_replication = {{ {throttle} }}"))
             }
-            "internal_topics.name" => {
-                assert_parses(&scenario_with("", &format!("internal_topics = [{{ {example} }}]")))
-            }
-            "described.origins.how" => {
-                let origin = format!(r#"topic = "orders", {example}"#);
-                assert_parses(&scenario_with(
-                    "",
-                    &format!("described = {{ origins = [{{ {origin} }}] }}"),
-                ));
-            }
+            "internal_topics.name" => entry("internal_topics", example),
+            "described.origins.how" => entry("described.origins", &format!("topic = 'orders', {example}")),
             key if key.starts_with("workers.autoscale") => {
                 let keys = match key.split('.').collect::<Vec<_>>()[2..] {
                     [direction, "policies", _] => {
@@ -509,11 +450,11 @@ fn every_word_behind_a_key_is_explained() {
                     [direction, _] => format!("{direction} = {{ {example} }}"),
                     _ => example.to_owned(),
                 };
-                let worker = format!("name = 'w', topics = ['orders'], autoscale = {{ {keys} }}");
-                assert_parses(&scenario_with("", &format!("workers = [{{ {worker} }}]")));
+                worker(&format!("autoscale = {{ {keys} }}"))
             }
             key => panic!("where does a word of {key} stand?"),
-        }
+        };
+        assert_parses(&scenario);
     }
 }
 

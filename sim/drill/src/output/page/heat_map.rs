@@ -93,11 +93,8 @@ fn tables(columns: &[&Row]) -> Vec<Range<usize>> {
         .filter(|part| !part.is_empty())
     {
         let width = part.len().div_ceil(part.len().div_ceil(MAX_COLUMNS));
-        tables.extend(
-            part.clone()
-                .step_by(width)
-                .map(|start| start..(start + width).min(part.end)),
-        );
+        let starts = part.clone().step_by(width);
+        tables.extend(starts.map(|start| start..(start + width).min(part.end)));
     }
     tables
 }

@@ -68,6 +68,11 @@ fn one_replica(topic: &str, partitions: u32, min_isr: i64) -> Procedure {
     }
 }
 
+fn severe(mut procedure: Procedure) -> Procedure {
+    procedure.is_severe = true;
+    procedure
+}
+
 fn racks(topic: &str, partitions: u32) -> Procedure {
     let racks = Vec::from_iter((1..).zip(["a", "b", "c", "a"].map(String::from)));
     let operations = vec![
@@ -151,10 +156,7 @@ fn a_runbook_for_kafkas_tools_reads_well() {
     let results = results(vec![
         acks,
         configure(&[("broker.session.timeout.ms", 60_000, 9_000)]),
-        Procedure {
-            is_severe: true,
-            ..procedure("an empty replica leads", "orders", vec![feature])
-        },
+        severe(procedure("an empty replica leads", "orders", vec![feature])),
         racks("orders", 1),
         one_replica("__consumer_offsets", 2, 2),
         procedure(
@@ -266,15 +268,12 @@ fn cures_that_disagree_say_so() {
 
 #[test]
 fn optional_steps_start_where_the_others_end() {
-    let severe = |weakness, operations| Procedure {
-        is_severe: true,
-        ..procedure(weakness, "audit", operations)
-    };
+    let optional = |weakness, operations| severe(procedure(weakness, "audit", operations));
     let more = vec![reassign("audit", 1, &[1], &[1, 2, 3, 4]), alter("audit", MIN_ISR, 1, 1)];
     let results = results(vec![
         one_replica("audit", 1, 1),
-        severe("commits alone", one_replica("audit", 1, 1).operations),
-        severe("two brokers", more),
+        optional("commits alone", one_replica("audit", 1, 1).operations),
+        optional("two brokers", more),
     ]);
     assert_eq!(titles(&results)[2..], ["Give `audit` 4 replicas"]);
     let undone = planned(&runbook(&results), "step-3-undo-1.json");
@@ -285,10 +284,7 @@ fn optional_steps_start_where_the_others_end() {
 fn what_a_cure_needs_is_not_optional() {
     let mut acks = procedure("acks=1", "audit", vec![deploy("checkout", "acks=all")]);
     acks.needs.insert("one replica".to_owned());
-    let needed = Procedure {
-        is_severe: true,
-        ..one_replica("audit", 1, 1)
-    };
+    let needed = severe(one_replica("audit", 1, 1));
     let results = results(vec![acks, needed]);
     assert_eq!(titles(&results).last().unwrap(), "Deploy `checkout`");
     assert!(!runbook(&results).page.contains("Optional"));
@@ -296,11 +292,8 @@ fn what_a_cure_needs_is_not_optional() {
 
 #[test]
 fn a_weakness_is_optional_for_the_topics_that_only_double_failures_harm() {
-    let severe = Procedure {
-        is_severe: true,
-        ..one_replica("clicks", 1, 1)
-    };
-    let page = runbook(&results(vec![one_replica("audit", 1, 1), severe])).page;
+    let optional = severe(one_replica("clicks", 1, 1));
+    let page = runbook(&results(vec![one_replica("audit", 1, 1), optional])).page;
     let (required, optional) = page.split_once("## Optional").unwrap();
     assert!(!required.contains("clicks") && optional.contains("Give `clicks` 3 replicas"));
 }

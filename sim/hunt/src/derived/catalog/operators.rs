@@ -47,12 +47,8 @@ impl Catalog<'_> {
                         .map(|(topic, _)| (ResourceType::Topic, topic, operation)),
                 );
             }
-            needed.extend(
-                client
-                    .groups
-                    .iter()
-                    .map(|group| (ResourceType::Group, group, Operation::Read)),
-            );
+            let groups = client.groups.iter();
+            needed.extend(groups.map(|group| (ResourceType::Group, group, Operation::Read)));
         }
         if self.subjects.all.iter().any(Subject::is_command) {
             return self.omit("revoked rights", "the command would lose them too");

@@ -7,7 +7,7 @@ use percent_encoding::percent_decode_str;
 use serde_json::Value;
 use sim_scenario::scenario::Capture;
 
-use crate::http::message as http;
+use crate::http::message;
 
 const MAX_HEADERS: usize = 128;
 const EXCERPT_SIZE: usize = 4 << 10;
@@ -72,7 +72,7 @@ impl Response {
     }
 
     pub fn header(&self, name: &str) -> Option<&str> {
-        http::header(&self.headers, name)
+        message::header(&self.headers, name)
     }
 
     /// The (name, value) of each cookie that the response sets.

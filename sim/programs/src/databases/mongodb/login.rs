@@ -51,12 +51,8 @@ fn respond(first: &str, challenge: &str, password: &str) -> Option<String> {
     let stored_key = digest::digest(&digest::SHA256, key.as_ref());
     let last = format!("c=biws,r={}", field("r=")?);
     let signature = sign(stored_key.as_ref(), &format!("{first},{challenge},{last}"));
-    let proof = Vec::from_iter(
-        key.as_ref()
-            .iter()
-            .zip(signature.as_ref())
-            .map(|(one, other)| one ^ other),
-    );
+    let pairs = key.as_ref().iter().zip(signature.as_ref());
+    let proof = Vec::from_iter(pairs.map(|(one, other)| one ^ other));
     Some(format!("{last},p={}", STANDARD.encode(proof)))
 }
 

@@ -108,13 +108,8 @@ pub(super) fn select(plan: &Plan, database: Option<&str>, patterns: &[String], l
     server.call(&[b"SELECT", database.unwrap_or("0").as_bytes()])?;
     let mut keys = BTreeSet::new();
     for pattern in patterns {
-        keys.extend(
-            server
-                .call(&[b"KEYS", pattern.as_bytes()])?
-                .items
-                .into_iter()
-                .map(|key| key.bytes),
-        );
+        let found = server.call(&[b"KEYS", pattern.as_bytes()])?.items.into_iter();
+        keys.extend(found.map(|key| key.bytes));
     }
     let wants_names = plan.query.field.as_deref() == Some("key");
     let mut rows = Vec::new();

@@ -57,12 +57,8 @@ pub fn obstacles(case: &Scenario, markers: &Spans) -> BTreeSet<String> {
             "exists only in the model",
         ),
     ];
-    found.extend(
-        settings
-            .iter()
-            .filter(|(is_set, ..)| *is_set)
-            .map(|(_, key, why)| format!("`{key}` {why}")),
-    );
+    let unsupported = settings.iter().filter(|(is_set, ..)| *is_set);
+    found.extend(unsupported.map(|(_, key, why)| format!("`{key}` {why}")));
     let mut deployed = case.clone();
     deployed.deployable = true;
     raise_segment_sizes(&mut deployed);
@@ -99,7 +95,6 @@ pub fn wrong_release(scenario: &Scenario, kafka: &Installation) -> Option<String
     })
 }
 
-/// The names of the scenario's share groups.
 pub fn share_groups(scenario: &Scenario) -> Vec<String> {
     let is_share_config = |(key, _): &(String, String)| ShareGroupConfig::KEYS.contains(&key.as_str());
     let groups = scenario.group_configs().into_iter();

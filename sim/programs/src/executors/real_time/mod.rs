@@ -21,7 +21,7 @@ use sim_runner::trial::{Wanted, on_fresh_thread};
 use sim_scenario::scenario::{Scenario, Time};
 use sim_world::world::external::{self, GatewayLocation};
 
-use crate::databases::commands as databases;
+use crate::databases;
 use crate::gateway::control::Token;
 use crate::gateway::{Addresses, Echo, Header, Options, Reactor, Recorder, Stop};
 use crate::{RECORDING, portable, programs};
@@ -72,7 +72,7 @@ impl Executor for RealTime<'_> {
 
     fn execute(&self, scenario: &Scenario, seed: u64, requested: Wanted<'_>) -> io::Result<Finished> {
         let _ports_guard = match self.mode {
-            Mode::Exec => databases::reserve_ports(scenario)?,
+            Mode::Exec => databases::commands::reserve_ports(scenario)?,
             Mode::Serve(_) => None,
         };
         let mut scratch = Scratch {

@@ -59,7 +59,7 @@ pub use trial::probe_host;
 /// Whether this build has virtual time.
 pub const IS_SUPPORTED: bool = cfg!(virtual_time);
 
-/// Runs scenarios from [`crate::programs::load_virtual`].
+/// Runs scenarios that [`crate::programs::load_in`] has loaded for virtual time.
 #[derive(Clone)]
 #[cfg_attr(not(virtual_time), expect(dead_code, reason = "no trial runs here"))]
 pub struct VirtualTime {

@@ -22,7 +22,7 @@ use sim_world::panics;
 use sim_world::world::external::{Gateway, GatewayLocation};
 
 use super::{Rerun, VirtualTime, bytecode, fingerprint, hosts, nondeterminism, snapshots, unused};
-use crate::databases::commands as databases;
+use crate::databases;
 pub use crate::gateway::virtual_time::probe_host;
 use crate::gateway::virtual_time::{HOST, Options, RunReport, Supervised, on_isolated_thread};
 use crate::gateway::{Echo, Header, Recorder};
@@ -99,12 +99,10 @@ pub(super) fn execute(
     let is_repeatable = finished.difference().is_none();
     let outcome = &mut finished.outcome;
     if let Some(observation) = &mut outcome.observation {
-        observation.refused.extend(
-            trace
-                .refused
-                .iter()
-                .map(|refusal| Refused::new(&refusal.program, &refusal.host, refusal.port)),
-        );
+        let refusals = trace.refused.iter();
+        observation
+            .refused
+            .extend(refusals.map(|refusal| Refused::new(&refusal.program, &refusal.host, refusal.port)));
         for (name, client) in &mut observation.clients {
             let seconds = trace.file_use.get(name).into_iter().flat_map(|files| &files.seconds);
             client.file_writes = seconds
@@ -117,7 +115,7 @@ pub(super) fn execute(
     if has_finding && executor.fingerprints_findings || scenario.failure.is_some() || requested.fingerprint {
         // A database template differs each time it is built, so hash its scripts instead.
         let mut inputs = trace.inputs.clone();
-        for (_, server) in databases::prepare(scenario, Path::new("."))? {
+        for (_, server) in databases::commands::prepare(scenario, Path::new("."))? {
             inputs.remove(&server.template);
             inputs.extend(server.scripts);
         }
@@ -272,7 +270,7 @@ fn run_on(
         registry: scenario.registry.clone(),
         commands: programs::commands(scenario, Time::Virtual, Path::new("."), folder, echo)?,
         seed,
-        wall_clock: databases::wall_clock(scenario),
+        wall_clock: databases::commands::wall_clock(scenario),
         topology: hosts::topology(scenario, executor.is_exploring),
         captured: hosts::captured(scenario),
         busy_limit: scenario.limits.busy.unwrap_or(BUSY_LIMIT),

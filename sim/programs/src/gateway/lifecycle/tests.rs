@@ -3,7 +3,6 @@
 use std::os::unix::process::ExitStatusExt;
 
 use super::*;
-use crate::gateway::command::Echo;
 
 const NOW: SimTime = SimTime(0);
 
@@ -37,29 +36,10 @@ impl Backend for Scripted {
 }
 
 fn start(backend: &mut Scripted) -> Lifecycle {
-    let command = Command {
-        name: "job/1".to_owned(),
-        argv: vec!["job".into()],
-        env: Vec::new(),
-        directory: None,
-        log: PathBuf::new(),
-        echo: Echo::No,
-        watch: Watch::Failure,
-        redacted: Vec::new(),
-        container: None,
-        wants_snapshot: false,
-        is_database: false,
-        cores: 1,
-        plan: None,
-        secrets: None,
-    };
+    let command = Command::new("job/1".to_owned(), vec!["job".into()], PathBuf::new());
     let addresses = Addresses {
-        registry: String::new(),
-        has_schemas: false,
-        host: String::new(),
         ports: vec![Vec::new()],
-        initial_brokers: 0,
-        control: String::new(),
+        ..Addresses::default()
     };
     let mut lifecycle = Lifecycle::new(vec![Some(command)], addresses, 0, PathBuf::new());
     lifecycle.begin(NOW, backend);

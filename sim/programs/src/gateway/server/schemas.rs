@@ -50,12 +50,8 @@ impl Schemas {
             };
             self.endpoint.respond(number, response(result));
         }
-        arrivals.extend(
-            self.api
-                .take_added()
-                .into_iter()
-                .map(|added| Arrival::SchemaRegistered(Box::new(added))),
-        );
+        let schemas = self.api.take_added().into_iter();
+        arrivals.extend(schemas.map(|added| Arrival::SchemaRegistered(Box::new(added))));
     }
 }
 

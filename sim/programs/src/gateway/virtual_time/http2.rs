@@ -242,14 +242,9 @@ mod tests {
     #[test]
     fn overlapping_calls_are_one_exchange_each_however_they_are_cut() {
         let [client, server] = &mut [Encoder::new(), Encoder::new()];
-        let charge = block(
-            client,
-            &[(":path", "/v1.Pay/Charge"), ("content-type", "application/grpc")],
-        );
-        let refund = block(
-            client,
-            &[(":path", "/v1.Pay/Refund"), ("content-type", "application/grpc")],
-        );
+        let paths = ["/v1.Pay/Charge", "/v1.Pay/Refund"];
+        let [charge, refund] =
+            paths.map(|path| block(client, &[(":path", path), ("content-type", "application/grpc")]));
         let plain = block(client, &[(":method", "GET"), (":path", "/users/secret")]);
         let requests = [
             PREFACE.to_vec(),
@@ -267,22 +262,13 @@ mod tests {
             frame(HEADERS, END_HEADERS, 7, &[0xff]),
         ]
         .concat();
+        let mut reply = |flags, stream, header| frame(HEADERS, flags, stream, &block(server, &[header]));
         let replies = [
-            frame(HEADERS, END_HEADERS, 1, &block(server, &[(":status", "200")])),
-            frame(
-                HEADERS,
-                END_HEADERS | END_STREAM,
-                3,
-                &block(server, &[("grpc-status", "5")]),
-            ),
+            reply(END_HEADERS, 1, (":status", "200")),
+            reply(END_HEADERS | END_STREAM, 3, ("grpc-status", "5")),
             frame(DATA, 0, 1, b"secret"),
-            frame(
-                HEADERS,
-                END_HEADERS | END_STREAM,
-                1,
-                &block(server, &[("grpc-status", "0")]),
-            ),
-            frame(HEADERS, END_HEADERS, 5, &block(server, &[(":status", "404")])),
+            reply(END_HEADERS | END_STREAM, 1, ("grpc-status", "0")),
+            reply(END_HEADERS, 5, (":status", "404")),
             frame(DATA, END_STREAM, 5, b""),
         ]
         .concat();

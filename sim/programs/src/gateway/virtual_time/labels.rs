@@ -229,12 +229,8 @@ mod tests {
             .collect();
         for request in requests {
             for length in 0..request.len() {
-                assert!(
-                    !labeller
-                        .request(&request[..length])
-                        .unwrap_or_default()
-                        .contains("secret")
-                );
+                let label = labeller.request(&request[..length]).unwrap_or_default();
+                assert!(!label.contains("secret"));
             }
         }
         labels.join(", ")

@@ -180,11 +180,8 @@ fn segment_bases(folder: &Path) -> io::Result<Vec<Offset>> {
     let mut bases = Vec::new();
     for entry in fs::read_dir(folder)? {
         let name = entry?.file_name();
-        bases.extend(
-            name.to_str()
-                .and_then(|name| name.strip_suffix(".log")?.parse().ok())
-                .map(Offset),
-        );
+        let base = name.to_str().and_then(|name| name.strip_suffix(".log")?.parse().ok());
+        bases.extend(base.map(Offset));
     }
     bases.sort();
     Ok(bases)

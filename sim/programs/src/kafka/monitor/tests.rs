@@ -9,7 +9,7 @@ use broker_core::protocol::{
 };
 use broker_core::trace::{OffsetCommitted, PartitionChanged};
 use broker_core::types::{GroupEpoch, LeaderEpoch, Offset, PartitionEpoch, Timestamp, TopicId};
-use tempfile::tempdir;
+use tempfile::{TempDir, tempdir};
 
 use super::commits::Commits;
 use super::segments::{Change, Log};
@@ -40,6 +40,15 @@ fn read(log: &mut Log, folder: &Path) -> (Option<Offset>, Vec<Offset>) {
     (truncated_to, appended.iter().map(RecordBatch::base_offset).collect())
 }
 
+/// A folder with one segment of these leader `epochs`, and the log that has read it.
+fn log_of(epochs: &[i32]) -> (TempDir, Log) {
+    let folder = tempdir().unwrap();
+    let mut log = Log::default();
+    write(folder.path(), 0, &segment(0, epochs));
+    read(&mut log, folder.path());
+    (folder, log)
+}
+
 #[test]
 fn a_batch_counts_once_it_is_whole() {
     let folder = tempdir().unwrap();
@@ -54,20 +63,14 @@ fn a_batch_counts_once_it_is_whole() {
 
 #[test]
 fn a_truncation_is_seen_although_the_file_has_its_size_again() {
-    let folder = tempdir().unwrap();
-    let mut log = Log::default();
-    write(folder.path(), 0, &segment(0, &[0, 0]));
-    read(&mut log, folder.path());
+    let (folder, mut log) = log_of(&[0, 0]);
     write(folder.path(), 0, &segment(0, &[0, 1]));
     assert_eq!(read(&mut log, folder.path()), (Some(Offset(1)), vec![Offset(1)]));
 }
 
 #[test]
 fn retention_is_no_truncation() {
-    let folder = tempdir().unwrap();
-    let mut log = Log::default();
-    write(folder.path(), 0, &segment(0, &[0, 0]));
-    read(&mut log, folder.path());
+    let (folder, mut log) = log_of(&[0, 0]);
     write(folder.path(), 2, &[]);
     fs::remove_file(folder.path().join(format!("{:020}.log", 0))).unwrap();
     let change = log.read(folder.path(), &Log::default()).unwrap();
@@ -113,10 +116,7 @@ fn a_power_loss_leaves_the_log_that_kafka_recovers() {
 
 #[test]
 fn a_power_loss_can_undo_a_truncation() {
-    let folder = tempdir().unwrap();
-    let mut log = Log::default();
-    write(folder.path(), 0, &segment(0, &[0, 1]));
-    read(&mut log, folder.path());
+    let (folder, mut log) = log_of(&[0, 1]);
     log.scan_files(folder.path()).unwrap();
     write(folder.path(), 0, &segment(0, &[0, 0, 0]));
     log.lose_power(folder.path()).unwrap();
@@ -125,10 +125,7 @@ fn a_power_loss_can_undo_a_truncation() {
 
 #[test]
 fn compacted_batches_are_not_blamed_on_a_power_loss() {
-    let folder = tempdir().unwrap();
-    let mut log = Log::default();
-    write(folder.path(), 0, &segment(0, &[0, 0]));
-    read(&mut log, folder.path());
+    let (folder, mut log) = log_of(&[0, 0]);
     write(folder.path(), 0, &segment(1, &[0]));
     log.scan_files(folder.path()).unwrap();
     log.lose_power(folder.path()).unwrap();
@@ -237,20 +234,8 @@ fn log_of_recreation() -> Vec<u8> {
     let topic = |id: u128| record(2, &[b"\x07orders", &id.to_be_bytes()]);
     // The fields of a PartitionRecord: index, topic, replicas, ISR, no reassignment, leader and both epochs.
     let partition = |id: u128| {
-        record(
-            3,
-            &[
-                &[0; 4],
-                &id.to_be_bytes(),
-                &[2],
-                NODE,
-                &[2],
-                NODE,
-                &[1, 1],
-                NODE,
-                &[0; 8],
-            ],
-        )
+        let id = id.to_be_bytes();
+        record(3, &[&[0; 4], &id, &[2], NODE, &[2], NODE, &[1, 1], NODE, &[0; 8]])
     };
     let removal = record(9, &[&7u128.to_be_bytes()]);
 

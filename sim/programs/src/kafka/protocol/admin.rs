@@ -191,10 +191,8 @@ impl Translate for core::IncrementalAlterConfigsRequest {
     }
 
     fn response(&self, _: &Topics, response: kafka::IncrementalAlterConfigsResponse) -> Response {
-        let refusal = match (
-            error(response.responses.first().map_or(0, |result| result.error_code)),
-            self.resource,
-        ) {
+        let code = response.responses.first().map_or(0, |result| result.error_code);
+        let refusal = match (error(code), self.resource) {
             // A broker's configs can only be changed on that broker. NOT_CONTROLLER makes the admin client try the next
             // broker.
             (ErrorCode::InvalidRequest, ConfigResource::Broker(Some(_))) => ErrorCode::NotController,
@@ -217,11 +215,8 @@ impl Translate for core::AlterClientQuotasRequest {
                 EntityName::Default => None,
                 EntityName::Named(name) => Some(text(name)),
             };
-            Some(
-                EntityData::default()
-                    .with_entity_type(text(kind))
-                    .with_entity_name(name),
-            )
+            let entity = EntityData::default().with_entity_type(text(kind));
+            Some(entity.with_entity_name(name))
         });
         let operations = self.changes.iter().map(|(kind, rate)| {
             OpData::default()
@@ -350,9 +345,7 @@ impl Translate for core::UnregisterBrokerRequest {
     }
 
     fn response(&self, _: &Topics, response: kafka::UnregisterBrokerResponse) -> Response {
-        core::UnregisterBrokerResponse {
-            error: error(response.error_code),
-        }
-        .into()
+        let error = error(response.error_code);
+        core::UnregisterBrokerResponse { error }.into()
     }
 }

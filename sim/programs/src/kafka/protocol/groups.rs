@@ -120,10 +120,8 @@ impl Translate for core::HeartbeatRequest {
     }
 
     fn response(&self, _: &Topics, response: kafka::HeartbeatResponse) -> Response {
-        core::HeartbeatResponse {
-            error: error(response.error_code),
-        }
-        .into()
+        let error = error(response.error_code);
+        core::HeartbeatResponse { error }.into()
     }
 }
 

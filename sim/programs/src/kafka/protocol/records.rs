@@ -220,10 +220,8 @@ impl Translate for core::OffsetForLeaderEpochRequest {
                 .with_topic(topics.name(id))
                 .with_partitions(partitions)
         });
-        (
-            4,
-            Self::Kafka::default().with_replica_id(CONSUMER).with_topics(requested),
-        )
+        let request = Self::Kafka::default().with_replica_id(CONSUMER);
+        (4, request.with_topics(requested))
     }
 
     fn response(&self, topics: &Topics, response: kafka::OffsetForLeaderEpochResponse) -> Response {
@@ -232,13 +230,8 @@ impl Translate for core::OffsetForLeaderEpochRequest {
         for topic in &response.topics {
             for result in &topic.partitions {
                 let partition = topics.find(requested.clone(), &topic.topic, result.partition);
-                partitions.extend(partition.map(|partition| {
-                    (
-                        partition,
-                        error(result.error_code),
-                        epoch_end(result.leader_epoch, result.end_offset),
-                    )
-                }));
+                let end = epoch_end(result.leader_epoch, result.end_offset);
+                partitions.extend(partition.map(|partition| (partition, error(result.error_code), end)));
             }
         }
         core::OffsetForLeaderEpochResponse { partitions }.into()

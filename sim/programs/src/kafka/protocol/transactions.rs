@@ -86,10 +86,8 @@ impl Translate for core::AddOffsetsToTxnRequest {
     }
 
     fn response(&self, _: &Topics, response: kafka::AddOffsetsToTxnResponse) -> Response {
-        core::AddOffsetsToTxnResponse {
-            error: error(response.error_code),
-        }
-        .into()
+        let error = error(response.error_code);
+        core::AddOffsetsToTxnResponse { error }.into()
     }
 }
 

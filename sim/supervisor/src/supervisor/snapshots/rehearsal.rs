@@ -120,11 +120,8 @@ impl Supervisor {
         let caller = self.threads.values().next().ok_or(io::ErrorKind::NotFound)?.caller;
         let directory = launch.directory.as_deref().unwrap_or(Path::new("/"));
         let mut executables = candidates(launch);
-        executables.extend(
-            self.processes
-                .values()
-                .filter_map(|process| procfs::executable(process.leader)),
-        );
+        let processes = self.processes.values();
+        executables.extend(processes.filter_map(|process| procfs::executable(process.leader)));
         for executable in executables {
             if let Some(contact) = self.container_contact(caller, &directory.join(executable), Access::Read) {
                 return Err(io::Error::other(format!("it {contact}")));

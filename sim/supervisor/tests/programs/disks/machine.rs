@@ -5,15 +5,14 @@ use std::io::{self, Read};
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 use std::{env, thread};
 
 use sim_supervisor::{
-    DiskEvent, DiskSettings, Event, HostId, Launch, Loss, Options, ProgramId, Snapshots, Supervisor, TEMPORARY,
+    DiskEvent, DiskSettings, Event, HostId, Launch, Loss, ProgramId, Snapshots, Supervisor, TEMPORARY,
     on_isolated_thread,
 };
 
-use crate::harness::{CLOCKS, SECOND};
+use crate::harness::{self, CLOCKS, SECOND, job};
 
 pub const HOST: HostId = HostId(0);
 pub const OTHER_HOST: HostId = HostId(1);
@@ -27,6 +26,18 @@ pub const HEALTHY: DiskSettings = DiskSettings {
     loses_names: true,
     auto_da_alloc: false,
 };
+pub const FULL: DiskSettings = DiskSettings {
+    is_full: true,
+    ..HEALTHY
+};
+pub const FAILING: DiskSettings = DiskSettings {
+    is_failing: true,
+    ..HEALTHY
+};
+pub const STUCK: DiskSettings = DiskSettings {
+    is_stuck: true,
+    ..HEALTHY
+};
 
 pub struct Machine {
     pub supervisor: Supervisor,
@@ -37,16 +48,8 @@ pub struct Machine {
 
 pub fn with_machine(namespaces: bool, snapshots: Option<Arc<Snapshots>>, test: impl FnOnce(&mut Machine) + Send) {
     let work = || {
-        let options = Options {
-            seed: 1,
-            busy_limit: Duration::from_secs(5),
-            namespaces,
-        };
         let is_warm = snapshots.is_some();
-        let supervisor = match snapshots {
-            Some(snapshots) => Supervisor::start_warm(&options, snapshots)?,
-            None => Supervisor::start(&options)?,
-        };
+        let supervisor = harness::start(1, namespaces, snapshots)?;
         let state = supervisor.folder().join("state");
         fs::create_dir(supervisor.folder().join(TEMPORARY))?;
         fs::create_dir(&state)?;
@@ -77,14 +80,13 @@ impl Machine {
 
     pub fn start(&mut self, host: HostId, script: &str) {
         let mut launch = Launch {
-            name: "job/1".to_owned(),
-            argv: vec![env::current_exe().unwrap().into(), "--files".into(), script.into()],
             host,
-            cores: 1,
-            root: None,
-            input: None,
-            directory: None,
             environment: [("STATE".into(), self.supervisor.inner_folder().join("state").into())].into(),
+            ..job(vec![
+                env::current_exe().unwrap().into(),
+                "--files".into(),
+                script.into(),
+            ])
         };
         let spawned = if self.is_warm {
             launch.environment.insert("SLOW_START".into(), "1".into());

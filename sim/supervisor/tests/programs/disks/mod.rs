@@ -11,7 +11,8 @@ use std::sync::Arc;
 use libtest_mimic::Trial;
 use sim_supervisor::{ChangeKind, DiskEvent, DiskSettings, FileChange, Snapshots};
 
-use machine::{HEALTHY, HOST, Machine, OTHER_HOST, listing, with_machine};
+use crate::harness::trial;
+use machine::{FAILING, FULL, HEALTHY, HOST, Machine, OTHER_HOST, STUCK, listing, with_machine};
 
 /// Every second power loss discards as much as it can, so a few seeds are enough to reach the worst case.
 const FEW_SEEDS: u64 = 6;
@@ -21,11 +22,10 @@ pub fn all() -> Vec<Trial> {
     let mut tests = Vec::new();
     macro_rules! add {
         ($($test:ident,)+) => {
-            $(tests.push(Trial::test(concat!("disks::", stringify!($test)), || {
+            $(tests.push(trial(concat!("disks::", stringify!($test)), || {
                 for namespaces in [true, false] {
                     with_machine(namespaces, None, $test);
                 }
-                Ok(())
             }));)+
         };
     }
@@ -46,9 +46,8 @@ pub fn all() -> Vec<Trial> {
         mapped_and_shared_files_are_spared,
         nothing_outside_is_undone,
     ];
-    tests.push(Trial::test("disks::a_restored_program_has_a_disk", || {
+    tests.push(trial("disks::a_restored_program_has_a_disk", || {
         [true, false].into_iter().for_each(a_restored_program_has_a_disk);
-        Ok(())
     }));
     tests
 }
@@ -214,10 +213,7 @@ fn a_sync_takes_time_unless_it_has_nothing_to_do(machine: &mut Machine) {
         machine.run(HOST, script),
         "fsync a: 10 ms; dsync a 2: 10 ms; fsync b: 10 ms"
     );
-    machine.reset(DiskSettings {
-        is_stuck: true,
-        ..HEALTHY
-    });
+    machine.reset(STUCK);
     assert_eq!(machine.run(HOST, "dsync a 1"), "");
     machine.supervisor.set_disk(HOST, HEALTHY);
     assert_eq!(machine.settle(), "dsync a 1: 1000 ms");
@@ -228,10 +224,7 @@ fn a_sync_covers_its_start_and_counts_at_its_end(machine: &mut Machine) {
     let overtaken = outcomes(machine, FEW_SEEDS, running("append a 1; &fsync a; sleep 5; append a 2"));
     assert_eq!(overtaken[0], "a=1");
     let unfinished = outcomes(machine, FEW_SEEDS, |machine| {
-        machine.reset(DiskSettings {
-            is_stuck: true,
-            ..HEALTHY
-        });
+        machine.reset(STUCK);
         machine.run(HOST, "append a 1; fsync a");
     });
     assert_among("", &unfinished);
@@ -268,29 +261,18 @@ fn a_full_disk_refuses_growth_and_a_failing_one_everything(machine: &mut Machine
             machine.files(),
         ]
     };
-    let full = DiskSettings {
-        is_full: true,
-        ..HEALTHY
-    };
     assert_eq!(
-        run(full, libc::ENOSPC),
+        run(FULL, libc::ENOSPC),
         [&format!("{growing}; rewrite b x"), "a=xl c= d/[] f="]
     );
-    let failing = DiskSettings {
-        is_failing: true,
-        ..HEALTHY
-    };
     assert_eq!(
-        run(failing, libc::EIO),
+        run(FAILING, libc::EIO),
         [&format!("{growing}; {others}"), "a=old b=old e=old"]
     );
 }
 
 fn time_passes_while_a_refused_call_is_retried(machine: &mut Machine) {
-    machine.reset(DiskSettings {
-        is_full: true,
-        ..HEALTHY
-    });
+    machine.reset(FULL);
     machine.start(HOST, "retry append a 1");
     assert!(matches!(machine.step(1)[..], [.., DiskEvent::Full(_)]));
     machine.supervisor.set_disk(HOST, HEALTHY);

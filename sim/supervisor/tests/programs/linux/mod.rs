@@ -8,6 +8,7 @@ mod sockets;
 use libtest_mimic::Trial;
 
 use crate::cases::prints;
+use crate::harness::trial;
 
 macro_rules! named {
     ($($module:ident::$function:ident,)+) => { &[$((stringify!($function), $module::$function)),+] };
@@ -53,16 +54,10 @@ const TESTS: Named = named![
 pub fn all() -> Vec<Trial> {
     let mut tests = Vec::new();
     for (name, _) in SELF_CHECKING {
-        tests.push(Trial::test(format!("linux::{name}"), move || {
-            prints(name, "");
-            Ok(())
-        }));
+        tests.push(trial(format!("linux::{name}"), move || prints(name, "")));
     }
     for (name, test) in TESTS {
-        tests.push(Trial::test(format!("linux::{name}"), move || {
-            test();
-            Ok(())
-        }));
+        tests.push(trial(format!("linux::{name}"), test));
     }
     tests
 }

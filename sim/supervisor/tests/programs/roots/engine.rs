@@ -8,15 +8,12 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::sync::Arc;
-use std::time::Duration;
 use std::{env, thread};
 
-use sim_supervisor::{
-    Event, HostId, Launch, Mount, Options, ProgramId, Root, Snapshots, Source, Supervisor, User, on_isolated_thread,
-};
+use sim_supervisor::{Event, Launch, Mount, ProgramId, Root, Snapshots, Source, Supervisor, User, on_isolated_thread};
 use tempfile::TempDir;
 
-use crate::harness::{CLOCKS, SECOND};
+use crate::harness::{self, CLOCKS, SECOND, job};
 
 pub struct Engine {
     folder: TempDir,
@@ -93,16 +90,8 @@ impl Engine {
     }
 
     pub fn trial(&self, test: impl FnOnce(&mut Session) + Send) {
-        let options = Options {
-            seed: 1,
-            busy_limit: Duration::from_secs(5),
-            namespaces: self.namespaces,
-        };
         let work = || {
-            let supervisor = match &self.snapshots {
-                Some(snapshots) => Supervisor::start_warm(&options, Arc::clone(snapshots))?,
-                None => Supervisor::start(&options)?,
-            };
+            let supervisor = harness::start(1, self.namespaces, self.snapshots.clone())?;
             let folder = supervisor.folder().to_owned();
             test(&mut Session {
                 supervisor,
@@ -121,13 +110,10 @@ impl Session {
         let folders = env::join_paths(libraries().iter().map(PathBuf::as_path).filter_map(Path::parent)).unwrap();
         let launch = Launch {
             name: root.name.clone(),
-            argv: vec!["app".into(), "--root".into(), script.into()],
-            host: HostId(0),
-            cores: 1,
-            input: None,
             directory: Some("/srv".into()),
             environment: [("LD_LIBRARY_PATH".into(), folders)].into(),
             root: Some(root.clone()),
+            ..job(vec!["app".into(), "--root".into(), script.into()])
         };
         let (program, pipes) = self.supervisor.spawn_warm(&launch, 1, CLOCKS)?;
         for pipe in pipes {

@@ -10,9 +10,10 @@ use std::sync::Arc;
 use std::{fs, io};
 
 use libtest_mimic::Trial;
-use sim_supervisor::{DiskSettings, STATE, Snapshots, Source, User, probe_host};
+use sim_supervisor::{STATE, Snapshots, Source, User, probe_host};
 
-use crate::disks::machine::{HEALTHY, HOST, listing};
+use crate::disks::machine::{FAILING, HEALTHY, HOST, listing};
+use crate::harness;
 use engine::Engine;
 
 const NOBODY: u32 = 65_534;
@@ -24,10 +25,7 @@ pub fn all() -> Vec<Trial> {
     let mut tests = Vec::new();
     macro_rules! add {
         ($($test:ident,)+) => {
-            $(let test = Trial::test(concat!("roots::", stringify!($test)), || {
-                $test(Engine::new());
-                Ok(())
-            });
+            $(let test = harness::trial(concat!("roots::", stringify!($test)), || $test(Engine::new()));
             tests.push(test.with_ignored_flag(!has_namespaces));)+
         };
     }
@@ -45,7 +43,7 @@ pub fn all() -> Vec<Trial> {
         a_snapshot_is_used_while_its_files_look_the_same,
         a_refusal_names_its_cause,
     ];
-    let unprivileged = Trial::test("roots::as_an_unprivileged_user", || {
+    let unprivileged = harness::trial("roots::as_an_unprivileged_user", || {
         // The unprivileged user may not be allowed to reach this executable by its real path.
         let mut command = Command::new("/proc/self/exe");
         let output = command
@@ -54,13 +52,13 @@ pub fn all() -> Vec<Trial> {
             .current_dir("/")
             .uid(NOBODY)
             .gid(NOBODY)
-            .output()?;
+            .output()
+            .unwrap();
         assert!(
             output.status.success(),
             "{}",
             String::from_utf8_lossy(&[output.stdout, output.stderr].concat())
         );
-        Ok(())
     });
     tests.extend(rustix::process::geteuid().is_root().then_some(unprivileged));
     tests
@@ -131,13 +129,7 @@ fn disk_faults_reach_a_volume(engine: Engine) {
         }));
         outcomes.sort();
         assert_eq!(outcomes[0], "file=1");
-        trial.supervisor.set_disk(
-            HOST,
-            DiskSettings {
-                is_failing: true,
-                ..HEALTHY
-            },
-        );
+        trial.supervisor.set_disk(HOST, FAILING);
         trial.expect(
             &root,
             "mkdir /link/a; mkdir /bound/a; mkdir a",

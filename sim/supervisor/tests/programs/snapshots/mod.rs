@@ -7,23 +7,21 @@ use std::fs::{self, File};
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::sync::Arc;
-use std::time::Duration;
 use std::{env, thread};
 
 use libtest_mimic::Trial;
-use sim_supervisor::{Event, HostId, Launch, Nanos, Options, Snapshots, Supervisor, TEMPORARY, on_isolated_thread};
+use sim_supervisor::{Event, HostId, Nanos, Snapshots, Supervisor, TEMPORARY, on_isolated_thread};
 
-use crate::harness::{CLOCKS, SECOND};
+use crate::harness::{CLOCKS, SECOND, job, start, trial};
 
 pub fn all() -> Vec<Trial> {
     let mut tests = Vec::new();
     macro_rules! add {
         ($($test:ident,)+) => {
-            $(tests.push(Trial::test(concat!("snapshots::", stringify!($test)), || {
+            $(tests.push(trial(concat!("snapshots::", stringify!($test)), || {
                 for namespaces in [true, false] {
                     $test(&Hunt::new(namespaces, 1 << 30));
                 }
-                Ok(())
             }));)+
         };
     }
@@ -67,25 +65,17 @@ impl Hunt {
     }
 
     fn trial<T: Send>(&self, seed: u64, script: impl FnOnce(&mut Session) -> T + Send) -> T {
-        self.trial_with(
-            |options| Supervisor::start_warm(options, Arc::clone(&self.snapshots)),
-            seed,
-            script,
-        )
+        self.trial_with(Some(Arc::clone(&self.snapshots)), seed, script)
     }
 
     fn trial_with<T: Send>(
         &self,
-        start: impl FnOnce(&Options) -> io::Result<Supervisor> + Send,
+        snapshots: Option<Arc<Snapshots>>,
         seed: u64,
         script: impl FnOnce(&mut Session) -> T + Send,
     ) -> T {
         let work = || {
-            let supervisor = start(&Options {
-                seed,
-                busy_limit: Duration::from_secs(5),
-                namespaces: self.namespaces,
-            })?;
+            let supervisor = start(seed, self.namespaces, snapshots)?;
             fs::create_dir(supervisor.folder().join(TEMPORARY))?;
             fs::create_dir(supervisor.folder().join("state"))?;
             Ok(script(&mut Session { supervisor, seed }))
@@ -116,26 +106,13 @@ fn exec(service: &str) -> String {
 impl Session {
     fn spawn(&mut self, script: &str) -> [OwnedFd; 2] {
         let folder = self.supervisor.inner_folder();
-        let launch = Launch {
-            name: "job/1".to_owned(),
-            argv: vec![
-                "sh".into(),
-                "-c".into(),
-                script.into(),
-                env::current_exe().unwrap().into(),
-            ],
-            host: HostId(0),
-            cores: 1,
-            root: None,
-            input: None,
-            directory: None,
-            environment: [
-                ("TMPDIR".into(), folder.join(TEMPORARY).into()),
-                ("STATE".into(), folder.join("state").into()),
-                (seed_variable().into(), self.seed.to_string().into()),
-            ]
-            .into(),
-        };
+        let executable = env::current_exe().unwrap().into();
+        let mut launch = job(vec!["sh".into(), "-c".into(), script.into(), executable]);
+        launch.environment.extend([
+            ("TMPDIR".into(), folder.join(TEMPORARY).into()),
+            ("STATE".into(), folder.join("state").into()),
+            (seed_variable().into(), self.seed.to_string().into()),
+        ]);
         self.seed += 100;
         self.supervisor.spawn_warm(&launch, self.seed, CLOCKS).unwrap().1
     }
@@ -319,5 +296,5 @@ fn only_a_warm_trial_slows_rapid_timers(hunt: &Hunt) {
             .unwrap()
     };
     assert!((45..50).contains(&hunt.trial(0, wakeups)));
-    assert!(hunt.trial_with(Supervisor::start, 0, wakeups) > 900);
+    assert!(hunt.trial_with(None, 0, wakeups) > 900);
 }
