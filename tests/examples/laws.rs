@@ -1,13 +1,13 @@
 //! Checks the [laws](tests::laws) on generated scenarios, and prints how often each held and broke:
-//! `cargo run -p tests --example laws -- TRIAL FIRST_SEED COUNT [--records-from OTHER_TRIAL] [--laws 5,6] [--jobs N]`.
+//! `cargo run -p tests --example laws -- TRIAL FIRST_SEED COUNT [--laws 5,6] [--jobs N]`.
 
 use std::error::Error;
 use std::process::{Command, ExitCode};
-use std::{env, fs, io, process};
+use std::{env, fs, process};
 
 use tests::laws::{self, Trial};
 
-const USAGE: &str = "usage: laws TRIAL FIRST_SEED COUNT [--records-from OTHER_TRIAL] [--laws 5,6] [--jobs N]";
+const USAGE: &str = "usage: laws TRIAL FIRST_SEED COUNT [--laws 5,6] [--jobs N]";
 
 fn main() -> Result<ExitCode, Box<dyn Error>> {
     let arguments: Vec<String> = env::args().skip(1).collect();
@@ -15,11 +15,12 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
         return Err(USAGE.into());
     };
     let folder = env::temp_dir().join(format!("trial-laws-{}", process::id()));
-    let mut trial = Trial::new(program(path)?, &folder);
+    // Each run has its own working directory, so the path must be absolute.
+    let path = fs::canonicalize(path)?;
+    let trial = Trial::new(move || Command::new(&path), &folder);
     let (mut numbers, mut jobs) = (Vec::new(), 0);
     for option in options.chunks(2) {
         match option {
-            [name, path] if name == "--records-from" => trial = trial.with_records_from(program(path)?),
             [name, list] if name == "--laws" => numbers = list.split(',').collect(),
             [name, number] if name == "--jobs" => jobs = number.parse()?,
             _ => return Err(USAGE.into()),
@@ -40,10 +41,4 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
         Vec::from_iter(counters.reached.clone()).join(" ")
     );
     Ok(ExitCode::from(u8::from(!failures.is_empty())))
-}
-
-/// Each run has its own working directory, so the path must be absolute.
-fn program(path: &str) -> io::Result<impl Fn() -> Command + use<>> {
-    let path = fs::canonicalize(path)?;
-    Ok(move || Command::new(&path))
 }

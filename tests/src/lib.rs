@@ -1,5 +1,5 @@
-//! Helpers that several test suites share: logs on disk, log corruption, JSON comparison, generated scenarios, laws and
-//! reports.
+//! Helpers that several test suites share: logs on disk, log corruption, JSON comparison, generated scenarios, laws,
+//! reports and assertions about text.
 
 pub mod damage;
 #[cfg(unix)]
@@ -10,3 +10,4 @@ pub mod laws;
 pub mod ordinary;
 pub mod replica;
 pub mod report;
+pub mod text;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use sim::program::{AutoOffsetReset, ConsumerConfig, Env, ProducerConfig, ProducerRecord};
 use sim::trial::{Keep, Trial};
 use sim_events::checks::{Check, Word};
+use tests::text::AssertText as _;
 
 const CLUSTER: &str = r#"
 duration = "5s"
@@ -136,10 +137,8 @@ fn counts_and_sums_are_held_to_the_guarantee() {
 #[test]
 fn a_finding_shows_where_a_total_fell() {
     let report = assert_verdict(COUNT, "at-least-once", Behaviour::Forgets, true, Word::Violation);
-    assert!(
-        report.contains("It first fell") && report.contains("wrote 0 at offset 10 of totals/0"),
-        "{report}"
-    );
+    report.assert_contains("It first fell");
+    report.assert_contains("wrote 0 at offset 10 of totals/0");
 }
 
 #[test]
@@ -166,7 +165,7 @@ fn a_field_that_no_record_has_is_inconclusive() {
             true,
             Word::Inconclusive,
         );
-        assert!(report.contains("header:typo"), "{report}");
+        report.assert_contains("header:typo");
     }
 }
 

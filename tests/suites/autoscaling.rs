@@ -27,13 +27,17 @@ fn text(head: &str, workers: &str, autoscale: &str) -> String {
     )
 }
 
+fn outcome_with_seed(text: &str, seed: u64) -> Outcome {
+    let parsed = parse("test", "test.toml", text).unwrap_or_else(|error| panic!("{error}"));
+    run(&parsed.scenario, seed, Wanted::default())
+}
+
+fn outcome_of(text: &str) -> Outcome {
+    outcome_with_seed(text, 0)
+}
+
 fn trial(head: &str, workers: &str, autoscale: &str) -> Outcome {
-    let parsed = parse("test", "test.toml", &text(head, workers, autoscale));
-    run(
-        &parsed.unwrap_or_else(|error| panic!("{error}")).scenario,
-        0,
-        Wanted::default(),
-    )
+    outcome_of(&text(head, workers, autoscale))
 }
 
 fn values(outcome: &Outcome) -> Vec<f64> {
@@ -50,11 +54,8 @@ fn a_group_scales_to_zero_and_returns_after_its_start_up_delay() {
         { that = "processed_latency(jobs).max" },
     ]"#;
     let waits = [5, 25].map(|seconds| {
-        let outcome = trial(
-            measures,
-            "",
-            &format!("startupDelay = '{seconds}s'\nlagThreshold = 1000"),
-        );
+        let autoscale = format!("startupDelay = '{seconds}s'\nlagThreshold = 1000");
+        let outcome = trial(measures, "", &autoscale);
         outcome.assert_as_expected();
         let values = values(&outcome);
         assert_eq!(values[..3], [0.0, 1.0, 0.0]);
@@ -67,8 +68,7 @@ fn a_group_scales_to_zero_and_returns_after_its_start_up_delay() {
 fn a_warm_start_does_not_wait_for_a_group_that_is_scaled_to_zero() {
     let head = "warm_start = true\ncluster.config.group.initial.rebalance.delay.ms = 30000";
     let text = text(head, "", "").replace(r#"start = "60s", "#, "");
-    let scenario = parse("test", "test.toml", &text).unwrap().scenario;
-    let outcome = run(&scenario, 0, Wanted::default());
+    let outcome = outcome_of(&text);
     assert!(outcome.warnings.is_empty(), "{:?}", outcome.warnings);
     assert!(outcome.details.account.groups["judge"].processed.records > 100);
 }
@@ -89,11 +89,7 @@ fn a_commit_beyond_the_end_of_the_log_hides_no_waiting_records() {
             .replace("partitions = 4", "partitions = 1, replication_factor = 1")
             .replace(r#"rate = 2, start = "60s", stop = "90s""#, r#"rate = 10, stop = "45s""#)
             .replace("producers = [", &format!("producers = [{later}"));
-        let outcome = run(
-            &parse("test", "test.toml", &text).unwrap().scenario,
-            seed,
-            Wanted::default(),
-        );
+        let outcome = outcome_with_seed(&text, seed);
         outcome.assert_as_expected();
         outcome.findings.allowed(Check::L8)
     };
@@ -137,11 +133,7 @@ fn the_autoscaler_reads_nothing_while_a_partition_has_no_leader() {
         let head = format!("{head}\nmeasures = [{{ that = 'members(judge)', at = '100s' }}]");
         let text =
             text(&head, "processing = '2s'", "").replace("partitions = 4", "partitions = 4, replication_factor = 1");
-        values(&run(
-            &parse("test", "test.toml", &text).unwrap().scenario,
-            0,
-            Wanted::default(),
-        ))[0]
+        values(&outcome_of(&text))[0]
     };
     assert!(members("") > 0.0);
     assert_eq!(
@@ -210,11 +202,7 @@ fn member_seconds_are_members_times_seconds() {
     );
     let fixed = text(measures, "count = 3\nstagger = '10s'\nstop = '100s'", "");
     let (fixed, _) = fixed.split_once("[workers.autoscale]").unwrap();
-    let outcome = run(
-        &parse("test", "test.toml", fixed).unwrap().scenario,
-        0,
-        Wanted::default(),
-    );
+    let outcome = outcome_of(fixed);
     assert_eq!(values(&outcome)[0], 100.0 + 90.0 + 80.0);
 }
 
@@ -267,11 +255,7 @@ fn contradictions_are_errors_with_a_way_out() {
 #[test]
 fn a_removed_worker_may_finish_its_poll_before_it_rejoins() {
     let text = include_str!("../../scenarios/autoscaling/rebalances-feed-the-lag.toml");
-    let outcome = run(
-        &parse("test", "test.toml", text).unwrap().scenario,
-        1,
-        Wanted::default(),
-    );
+    let outcome = outcome_with_seed(text, 1);
     outcome.assert_as_expected();
     assert!(
         outcome.sim_seconds > 540.0,
@@ -297,11 +281,7 @@ fn the_probe_wakes_no_group() {
             topics = ["orders", "refunds"]
             autoscale = {{ topic = "orders", cooldownPeriod = "10s", activationLagThreshold = 2 }}"#
         );
-        let outcome = run(
-            &parse("test", "test.toml", &text).unwrap().scenario,
-            0,
-            Wanted::default(),
-        );
+        let outcome = outcome_of(&text);
         assert!(outcome.findings.violations(Check::L8) > 0, "{producer}");
     }
 }
@@ -327,11 +307,6 @@ fn a_cost_is_not_checked_beyond_the_end_of_the_trial() {
             "{until}"
         );
     }
-}
-
-fn outcome_of(text: &str) -> Outcome {
-    let parsed = parse("test", "test.toml", text).unwrap_or_else(|error| panic!("{error}"));
-    run(&parsed.scenario, 0, Wanted::default())
 }
 
 /// Committed offsets move only every 5 s, so polling every second makes nearly all lag look persistent.

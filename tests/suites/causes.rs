@@ -2,8 +2,9 @@
 //! each case is run again without its cause.
 
 use reports::record_counts::{Amount, Cause, Count, RecordCounts};
-use sim::trial::{Wanted, run};
+use sim::trial::{Outcome, Wanted, run};
 use sim_scenario::scenario::parse::parse;
+use tests::text::AssertText as _;
 
 use crate::seeded::for_seeds;
 
@@ -50,9 +51,13 @@ fn billing(keys: &str) -> String {
     format!("[[workers]]\nname = 'billing'\ntopics = ['orders']\n{keys}\n")
 }
 
-fn record_counts(text: &str, seed: u64) -> RecordCounts {
+fn outcome(text: &str, seed: u64) -> Outcome {
     let scenario = parse("shop", "shop.toml", text).unwrap_or_else(|error| panic!("{error}\n{text}"));
-    let record_counts = run(&scenario.scenario, seed, Wanted::default()).details.account;
+    run(&scenario.scenario, seed, Wanted::default())
+}
+
+fn record_counts(text: &str, seed: u64) -> RecordCounts {
+    let record_counts = outcome(text, seed).details.account;
     assert_add_up(&record_counts);
     record_counts
 }
@@ -98,16 +103,10 @@ fn assert_causes(count: Count, expected: &[Cause], text: &str, cured: &str) {
 fn compaction_hides_only_the_records_that_a_group_has_not_read() {
     let topic = "config = { cleanup.policy = 'compact', segment.ms = 1000, min.cleanable.dirty.ratio = 0.01 }";
     let billed = |faults: &[&str], workers: &str| {
-        let text = shop(
-            topic,
-            "keys = { distribution = 'uniform', count = 5 }",
-            faults,
-            &billing(workers),
-        );
-        let account = record_counts(
-            &format!("cluster.config.log.cleaner.backoff.ms = 500\nwarm_start = true\n{text}"),
-            0,
-        );
+        let producer = "keys = { distribution = 'uniform', count = 5 }";
+        let text = shop(topic, producer, faults, &billing(workers));
+        let text = format!("cluster.config.log.cleaner.backoff.ms = 500\nwarm_start = true\n{text}");
+        let account = record_counts(&text, 0);
         (
             account.topics["orders"].acknowledged.records,
             account.groups["billing"].clone(),
@@ -202,12 +201,8 @@ fn a_jump_to_the_end_of_the_log_is_not_blamed_on_the_deletion_before_it() {
 #[test]
 fn a_deletion_is_not_blamed_for_records_that_were_skipped_before() {
     let text = |policy| shop("", "", &[DELETE_RECORDS], &billing(&format!("start = '1s'\n{policy}")));
-    assert_causes(
-        Count::Skipped,
-        &[Cause::StartedAtLatest],
-        &text(LATEST),
-        &text(EARLIEST),
-    );
+    let (causing, cured) = (text(LATEST), text(EARLIEST));
+    assert_causes(Count::Skipped, &[Cause::StartedAtLatest], &causing, &cured);
 }
 
 #[test]
@@ -288,12 +283,8 @@ fn salting_is_the_cause_of_disorder_only_between_partitions() {
     let retries = billing("program = 'retry-topic'\nretry_topic = 'retry'\ndead_letter_topic = 'dlq'\nfailure = 0.2")
         + "[[topics]]\nname = 'retry'\n[[topics]]\nname = 'dlq'";
     let text = |workers: &str| shop("partitions = 1", &keys(", salted = 100"), &[], workers);
-    assert_causes(
-        Count::OutOfOrder,
-        &[Cause::RetryTopic],
-        &text(&retries),
-        &text(&billing("")),
-    );
+    let (causing, cured) = (text(&retries), text(&billing("")));
+    assert_causes(Count::OutOfOrder, &[Cause::RetryTopic], &causing, &cured);
 }
 
 const TEN_KEYS: &str = "keys = { distribution = 'uniform', count = 10 }";
@@ -308,12 +299,8 @@ fn different_hashes_are_the_cause_of_disorder() {
     let text = |one: &str, other: &str| {
         let second =
             format!("[[producers]]\nname = 'app'\ntopic = 'orders'\nrate = 20\n{TEN_KEYS}\nconfig = {other}\n");
-        shop(
-            "partitions = 4",
-            &format!("{TEN_KEYS}\nconfig = {one}"),
-            &[],
-            &(second + &busy_billing()),
-        )
+        let producer = format!("{TEN_KEYS}\nconfig = {one}");
+        shop("partitions = 4", &producer, &[], &(second + &busy_billing()))
     };
     let (librdkafka, kafkajs) = ("{ trial.client = 'librdkafka' }", "{ trial.client = 'kafkajs' }");
     let murmur2 = "{ trial.client = 'librdkafka', partitioner = 'murmur2_random' }";
@@ -328,10 +315,9 @@ fn different_hashes_are_the_cause_of_disorder() {
     }
 
     let forbidden = format!("forbid = ['out-of-order']\n{}", text("{}", librdkafka));
-    let scenario = parse("shop", "shop.toml", &forbidden).unwrap().scenario;
-    let requirements = format!("{:?}", run(&scenario, 0, Wanted::default()).details.requirements);
+    let requirements = format!("{:?}", outcome(&forbidden, 0).details.requirements);
     for phrase in ["`shop` (Java)", "`app` (librdkafka)", "murmur2_random"] {
-        assert!(requirements.contains(phrase), "{requirements}");
+        requirements.assert_contains(phrase);
     }
 }
 
@@ -352,12 +338,8 @@ fn an_overtaken_retry_is_the_cause_of_disorder() {
         let producer = format!("{TEN_KEYS}\nconfig.trial.client = '{library}'");
         shop("", &producer, &[restart], &billing(""))
     };
-    assert_causes(
-        Count::OutOfOrder,
-        &[Cause::OvertakenSend],
-        &text("kafkajs"),
-        &text("franz-go"),
-    );
+    let (causing, cured) = (text("kafkajs"), text("franz-go"));
+    assert_causes(Count::OutOfOrder, &[Cause::OvertakenSend], &causing, &cured);
 }
 
 #[test]
@@ -391,11 +373,7 @@ fn records_remain_behind_a_hung_member_that_is_never_replaced() {
     let remaining = |consumer: &str| {
         let workers = billing(&format!("count = 2\nprocessing = '10ms'\nconsumer = {{ {consumer} }}"));
         let text = shop("partitions = 2", TEN_KEYS, &[hang], &workers);
-        let outcome = run(
-            &parse("shop", "shop.toml", &text).unwrap().scenario,
-            0,
-            Wanted::default(),
-        );
+        let outcome = outcome(&text, 0);
         outcome.assert_pass();
         outcome.details.account.sum(Count::Remaining).records
     };
@@ -508,12 +486,10 @@ fn causes_are_merged_over_seeds_and_named_with_their_records() {
         "(auto.offset.reset=latest after an offset out of range: {}; deleted by delete_records: {}",
         sums[0], sums[1]
     );
-    assert!(
-        merged
-            .sentence(Count::Skipped)
-            .unwrap()
-            .ends_with(&format!("{causes})"))
-    );
+    merged
+        .sentence(Count::Skipped)
+        .unwrap()
+        .assert_ends_with(&format!("{causes})"));
     let json = serde_json::to_value(&merged).unwrap();
     assert_eq!(
         json["groups"]["billing"]["causes"]["skipped"]["delete_records"],
@@ -523,8 +499,5 @@ fn causes_are_merged_over_seeds_and_named_with_their_records() {
     let older: RecordCounts = serde_json::from_str(r#"{"groups": {"billing": {"skipped": 7}}}"#).unwrap();
     merged.merge(older);
     let sentence = merged.sentence(Count::Skipped).unwrap();
-    assert!(
-        sentence.ends_with(&format!("{causes}; cause not recorded: 7)")),
-        "{sentence}"
-    );
+    sentence.assert_ends_with(&format!("{causes}; cause not recorded: 7)"));
 }

@@ -6,6 +6,7 @@ use std::path::Path;
 use sim::trial::{History, Trial};
 use sim_runner::load::files::load_one;
 use sim_scenario::scenario::write::to_toml;
+use tests::text::AssertText as _;
 
 fn scenario(measures: &str, producers: &str) -> String {
     format!(
@@ -74,10 +75,8 @@ fn a_rate_file_is_found_beside_the_file_that_names_it_and_is_not_needed_afterwar
 
     fs::remove_file(folder.join("base/rates.csv")).unwrap();
     let missing = load_one(&folder.join("day.toml")).unwrap_err().render(false);
-    assert!(
-        missing.contains("rates.csv") && missing.contains("base.toml"),
-        "{missing}"
-    );
+    missing.assert_contains("rates.csv");
+    missing.assert_contains("base.toml");
     Trial::from_toml(&kept).run(0).assert_pass();
 }
 

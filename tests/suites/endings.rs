@@ -6,6 +6,9 @@ use std::time::Duration;
 use sim::program::{AutoOffsetReset, ConsumerConfig, Env, ProducerConfig, ProducerRecord};
 use sim::trial::{Keep, Trial};
 use sim_events::checks::Word;
+use tests::text::AssertText as _;
+
+use crate::services::checked_report;
 
 const SCENARIO: &str = r#"
 duration = "20s"
@@ -80,12 +83,7 @@ fn check_file(keys: &str, services: &[Service], verdict: Word, phrase: &str) -> 
         trial = trial.program(service.group, move |env| serve(env, service));
     }
     let run = trial.run(0);
-    let report = run.story() + &run.judgement.evidence;
-    assert!(
-        run.judgement.word == verdict && report.contains(phrase),
-        "expected {verdict} and {phrase:?}:\n{report}"
-    );
-    report
+    checked_report(&run, verdict, phrase)
 }
 
 /// A service that routes orders by patterns of their offsets.
@@ -99,10 +97,8 @@ macro_rules! routing {
 fn a_dead_letter_or_a_refusal_excuses_only_its_own_input() {
     let service = routing!(7 => ["dlq"], 9 => ["declined"], _ => ["invoices"]);
     let report = check("", &[service], Word::Allowed, "ended in topic dlq");
-    assert!(
-        report.contains("ended in topic declined") && !report.contains("main path"),
-        "{report}"
-    );
+    report.assert_contains("ended in topic declined");
+    report.assert_lacks("main path");
     let service = routing!(7 => ["dlq"], 8 => [], _ => ["invoices"]);
     check("", &[service], Word::Violation, "offset 8 of orders/0");
 }
@@ -116,7 +112,7 @@ fn names_decide_nothing_once_the_pipeline_lists_its_endings() {
         routing!(7 => ["retry"], _ => ["invoices"]),
     ] {
         let report = check_file(&declined("'declined', 'audit', 'retry'"), &[service], Word::Pass, "");
-        assert!(!report.contains("assumed"), "{report}");
+        report.assert_lacks("assumed");
         check_file(&declined("'dlq'"), &[service], Word::Violation, "offset 7 of orders/0");
     }
 }
@@ -220,12 +216,8 @@ fn a_commit_is_stuck_only_beyond_the_usual_counts_and_intervals() {
 #[test]
 fn a_standstill_counts_once_it_has_outlasted_a_fault_by_a_minute() {
     let keys = "settle = '150s'\nfaults = [{ at = '3s', for = '1s', pause = 'client billing/1' }]";
-    check(
-        keys,
-        &[Service { sleeps: 90, ..CORRECT }],
-        Word::Violation,
-        "late-failure",
-    );
+    let phrase = "late-failure";
+    check(keys, &[Service { sleeps: 90, ..CORRECT }], Word::Violation, phrase);
     check(keys, &[Service { sleeps: 60, ..CORRECT }], Word::Pass, "");
     check("settle = '150s'", &[Service { sleeps: 90, ..CORRECT }], Word::Pass, "");
 }

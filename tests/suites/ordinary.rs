@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use sim::trial::{Wanted, run};
+use sim::trial::{Outcome, Wanted, run};
 use sim_scenario::scenario::Scenario;
 use sim_scenario::scenario::parse::parse;
 use tests::ordinary;
@@ -44,6 +44,15 @@ fn assert_no_violation(seed: u64) {
 
 fn assert_no_violation_with_libraries(seed: u64) {
     assert_file_passes(ordinary::scenario_with_libraries(seed), seed);
+}
+
+fn assert_no_violation_with_autoscalers(seed: u64) {
+    assert_file_passes(ordinary::scenario_with_autoscalers(seed), seed);
+}
+
+fn run_with_autoscalers(seed: u64) -> Outcome {
+    let scenario = load(&ordinary::scenario_with_autoscalers(seed));
+    run(&scenario, seed, Wanted::default())
 }
 
 fn assert_file_passes(text: String, seed: u64) {
@@ -100,20 +109,14 @@ fn many_files_with_mixed_libraries_have_no_violation() {
 
 #[test]
 fn a_few_files_with_autoscalers_have_no_violation() {
-    for_seeds(6, |seed| {
-        assert_file_passes(ordinary::scenario_with_autoscalers(seed), seed)
-    });
+    for_seeds(6, assert_no_violation_with_autoscalers);
 }
 
 /// After an unclean election, the group's offset lies beyond the log, so it has no lag and is scaled to zero. Its worker
 /// has not finished the new records below that offset, and the next owner starts above them.
 #[test]
 fn a_file_with_an_autoscaler_that_had_a_false_alarm() {
-    let outcome = run(
-        &load(&ordinary::scenario_with_autoscalers(1119)),
-        1119,
-        Wanted::default(),
-    );
+    let outcome = run_with_autoscalers(1119);
     outcome.assert_as_expected();
     assert!(outcome.findings.allowed(sim_events::checks::Check::TerminalOutcome) > 0);
 }
@@ -124,21 +127,14 @@ fn a_file_with_an_autoscaler_that_had_a_false_alarm() {
 #[test]
 fn more_files_with_autoscalers_that_had_false_alarms() {
     for seed in [800_287, 800_292, 800_135, 800_152] {
-        run(
-            &load(&ordinary::scenario_with_autoscalers(seed)),
-            seed,
-            Wanted::default(),
-        )
-        .assert_as_expected();
+        run_with_autoscalers(seed).assert_as_expected();
     }
 }
 
 #[test]
 #[ignore = "long"]
 fn many_files_with_autoscalers_have_no_violation() {
-    for_seeds(100, |seed| {
-        assert_file_passes(ordinary::scenario_with_autoscalers(seed), seed)
-    });
+    for_seeds(100, assert_no_violation_with_autoscalers);
 }
 
 #[test]

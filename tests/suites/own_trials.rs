@@ -9,6 +9,7 @@ use std::time::Duration;
 use sim::program::{AutoOffsetReset, ConsumerConfig, Env, Instances, ProducerConfig, ProducerRecord};
 use sim::trial::{Happened, Keep, Trial, Verdict};
 use sim_events::checks::Check;
+use tests::text::AssertText as _;
 
 const SCENARIO: &str = "duration = \"10s\"\ncluster = { brokers = 3, config = { \"offsets.topic.num.partitions\" = 4 } }\n\
                      topics = [{ name = \"orders\", partitions = 2 }]\n";
@@ -136,14 +137,11 @@ fn a_broken_own_check_is_a_finding_like_any_other() {
     let kept = run.folder.clone().expect("a failure is kept");
     assert_eq!(kept, folder.join("broken check/3"));
     let record = std::fs::read_to_string(kept.join("record.json")).expect("is there");
-    assert!(record.contains("10 orders were bought"));
+    record.assert_contains("10 orders were bought");
     assert!(kept.join("scenario.toml").exists() && kept.join("throughput.svg").exists());
     let failure = message(|| _ = run.assert_pass());
-    assert!(
-        failure.starts_with("seed 3: violation: own: nobody buys\n  at "),
-        "{failure}"
-    );
-    assert!(failure.contains("s: 10 orders were bought\n"), "{failure}");
+    failure.assert_starts_with("seed 3: violation: own: nobody buys\n  at ");
+    failure.assert_contains("s: 10 orders were bought\n");
     let last = "\nTRIAL_SEED=3 cargo test own_trials::a_broken_own_check_is_a_finding_like_any_other";
     assert!(without_digest(&failure).ends_with(last), "{failure}");
     std::fs::remove_dir_all(folder).expect("is removed");
@@ -166,7 +164,7 @@ fn an_invariant_says_when_it_broke_first() {
     assert_eq!(run.findings.violations(Check::Own), 1, "it is reported once");
     let finding = run.findings.worst().expect("one");
     assert_eq!(finding.signature(), "own: at most three orders");
-    assert!(finding.evidence.ends_with("is number 4"), "{}", finding.evidence);
+    finding.evidence.assert_ends_with("is number 4");
     let seconds = finding.at.time.seconds();
     assert!((1.5..4.0).contains(&seconds), "the fourth order leaves at {seconds} s");
     assert_eq!(finding.witness.len(), 8);
@@ -183,16 +181,12 @@ fn a_panic_of_a_program_is_a_finding_and_the_others_go_on() {
     let run = trial.run(0);
     let finding = run.findings.worst().expect("one");
     assert_eq!(finding.check, Check::Panic);
-    assert!(
-        finding.signature().contains("own_trials.rs:"),
-        "{}",
-        finding.signature()
-    );
-    assert!(finding.evidence.starts_with("billing/"), "{}", finding.evidence);
-    assert!(finding.evidence.contains("no rate for it"), "{}", finding.evidence);
+    finding.signature().assert_contains("own_trials.rs:");
+    finding.evidence.assert_starts_with("billing/");
+    finding.evidence.assert_contains("no rate for it");
     assert!(finding.at.time.seconds() > 1.0, "{:?}", finding.at);
     let failure = message(|| _ = run.assert_pass());
-    assert!(failure.starts_with("seed 0: violation: panic: "), "{failure}");
+    failure.assert_starts_with("seed 0: violation: panic: ");
     assert!(
         without_digest(&failure)
             .ends_with("TRIAL_SEED=0 cargo test own_trials::a_panic_of_a_program_is_a_finding_and_the_others_go_on"),
@@ -256,20 +250,11 @@ fn a_sweep_groups_its_failures_and_keeps_the_first() {
     let [(signature, 6, 0)] = signatures[..] else {
         panic!("{signatures:?}");
     };
-    assert!(signature.starts_with("panic: "), "{signature}");
+    signature.assert_starts_with("panic: ");
     let failure = message(|| _ = sweep.assert_pass());
-    assert!(
-        failure.starts_with("sweep: 6 of 6 trials failed\n1 signature in 6 trials\n\npanic: "),
-        "{failure}"
-    );
-    assert!(
-        failure.contains("\n  6 of 6 trials (100.0 %), first in sweep, seed 0\n"),
-        "{failure}"
-    );
-    assert!(
-        failure.contains(&format!("\n  {}\n", folder.join("sweep/0").display())),
-        "{failure}"
-    );
+    failure.assert_starts_with("sweep: 6 of 6 trials failed\n1 signature in 6 trials\n\npanic: ");
+    failure.assert_contains("\n  6 of 6 trials (100.0 %), first in sweep, seed 0\n");
+    failure.assert_contains(&format!("\n  {}\n", folder.join("sweep/0").display()));
     assert!(
         without_digest(&failure)
             .ends_with("\nTRIAL_SEED=0 cargo test own_trials::a_sweep_groups_its_failures_and_keeps_the_first"),
@@ -295,10 +280,7 @@ fn what_the_scenario_expects_is_no_failure() {
     let (fault_free, _) = scenario.split_once("[[faults]]").expect("its fault stands last");
     let sweep = Trial::from_toml(fault_free).keep(Keep::Nothing).sweep(0..2);
     let failure = message(|| _ = sweep.assert_pass());
-    assert!(
-        failure.contains("expected lost-write, which no trial showed"),
-        "{failure}"
-    );
+    failure.assert_contains("expected lost-write, which no trial showed");
 }
 
 #[test]
@@ -322,16 +304,12 @@ fn a_quirk_is_found_and_the_lost_records_are_named() {
         })
         .quirk("truncate-to-high-watermark");
     let failure = message(|| _ = trial.sweep(0..4).assert_pass());
-    assert!(
-        failure.contains("\nR3 isr-member-lacks-committed: ") && failure.contains("\n  lost-write at "),
-        "{failure}"
-    );
+    failure.assert_contains("\nR3 isr-member-lacks-committed: ");
+    failure.assert_contains("\n  lost-write at ");
     let lost = failure.lines().find(|line| line.contains("(key ada, payload \"order "));
     let lost = lost.unwrap_or_else(|| panic!("{failure}"));
-    assert!(
-        lost.contains("s: uid ") && lost.contains(" of orders/0 and is not"),
-        "{lost}"
-    );
+    lost.assert_contains("s: uid ");
+    lost.assert_contains(" of orders/0 and is not");
 }
 
 #[test]
@@ -378,7 +356,7 @@ fn trial_follow_prints_a_part_of_the_trace() {
     };
 
     let output = run(&[("TRIAL_FOLLOW", "billing/2")]);
-    assert!(output.contains(" TRIAL_FOLLOW=NAME for the events"), "{output}");
+    output.assert_contains(" TRIAL_FOLLOW=NAME for the events");
     let trace = std::fs::read_to_string(folder.join("own_trials/stand_in_for_a_users_test/2/trace.txt"));
     let trace = lines(&trace.expect("is there"));
     let select = |is_selected: &dyn Fn(&str) -> bool| -> Vec<String> {
@@ -388,12 +366,12 @@ fn trial_follow_prints_a_part_of_the_trace() {
     };
     let is_billing_2 = |line: &str| line.split(':').next().is_some_and(|node| node.contains("billing/2"));
     assert_eq!(lines(&output), select(&is_billing_2));
-    assert!(output.contains("billing/2: says INFO: looks a rate up"), "{output}");
+    output.assert_contains("billing/2: says INFO: looks a rate up");
 
     let output = run(&[("TRIAL_SINCE", "100"), ("TRIAL_UNTIL", "200")]);
     let is_in_window = |line: &str| step(line).is_some_and(|step| (100..=200).contains(&step));
     assert_eq!(lines(&output), select(&is_in_window));
-    assert!(output.contains("1 of 1 trial failed"), "{output}");
+    output.assert_contains("1 of 1 trial failed");
 
     let journey = lines(&run(&[("TRIAL_FOLLOW", "orders/0@0")])).join("\n");
     for part in ["shop/1: sent", ": appended", ": polled"] {
@@ -410,10 +388,10 @@ fn trial_follow_prints_a_part_of_the_trace() {
         ("TRIAL_SINCE", "noon", "TRIAL_SINCE is `noon`: expected a step"),
     ] {
         let output = run(&[(variable, value)]);
-        assert!(output.contains(error), "{output}");
+        output.assert_contains(error);
     }
     let (_, output) = stand_in(&folder, &[("TRIAL_FOLLOW", "billing/2")]);
-    assert!(output.contains("hint: set TRIAL_SEED too"), "{output}");
+    output.assert_contains("hint: set TRIAL_SEED too");
     std::fs::remove_dir_all(folder).expect("is removed");
 }
 
@@ -432,12 +410,10 @@ fn trial_shrink_and_trial_why_diagnose_a_users_failure() {
         "{output}"
     );
     let shrunk = folder.join("own_trials/stand_in_for_a_users_test/2/shrunk");
-    assert!(output.contains(&format!("report to open: {}", shrunk.join("report.html").display())));
+    output.assert_contains(&format!("report to open: {}", shrunk.join("report.html").display()));
     let text = std::fs::read_to_string(shrunk.join("scenario.toml")).expect("it was written");
-    assert!(
-        text.contains("controllers = 1\n") && text.contains("signature = \"panic: "),
-        "{text}"
-    );
+    text.assert_contains("controllers = 1\n");
+    text.assert_contains("signature = \"panic: ");
     assert!(!text.contains("settle"), "the default is kept: {text}");
     std::fs::remove_dir_all(folder).expect("is removed");
 }
@@ -449,11 +425,9 @@ fn trial_seed_runs_one_seed_and_prints_its_story() {
     let (passed, output) = stand_in("2");
     assert!(!passed && output.contains("1 of 1 trial failed"), "{output}");
     let beginning = "seed 2\nrepeated: 1 of 10 records by billing\n0 of 0 faults took effect\n";
-    assert!(output.contains(beginning), "{output}");
-    assert!(
-        output.contains("s  billing/2 panicked\n") && output.contains("\npanic: "),
-        "{output}"
-    );
+    output.assert_contains(beginning);
+    output.assert_contains("s  billing/2 panicked\n");
+    output.assert_contains("\npanic: ");
     assert!(
         without_digest(&output).contains("TRIAL_SEED=2 cargo test own_trials::stand_in_for_a_users_test"),
         "{output}"
@@ -536,11 +510,7 @@ fn bounds_and_measures_of_the_scenario_count_for_own_code() {
         "the lag of a group that its programs alone name: {figures:?}"
     );
     assert_eq!(figures[1..], [Some(2.0), Some(0.0)]);
-    assert!(
-        run.story().contains("measure met: sent(shop) was 2/s at "),
-        "{}",
-        run.story()
-    );
+    run.story().assert_contains("measure met: sent(shop) was 2/s at ");
     for (phrase, signature, expected) in [
         (
             "measures = [{ that = \"processed(billing)\", above = 100 }]",
@@ -562,17 +532,14 @@ fn bounds_and_measures_of_the_scenario_count_for_own_code() {
         assert_eq!(sweep.signatures().collect::<Vec<_>>(), [(signature, 2, 1)]);
         let failure = catch_unwind(AssertUnwindSafe(|| on(phrase).run(1).assert_pass().seed)).expect_err("missed");
         let failure = failure.downcast_ref::<String>().expect("a message");
-        assert!(
-            failure.starts_with(&format!("seed 1: missed: {signature}")),
-            "{failure}"
-        );
-        assert!(failure.contains(expected), "{failure}");
+        failure.assert_starts_with(&format!("seed 1: missed: {signature}"));
+        failure.assert_contains(expected);
     }
     let wrong = on("measures = [{ that = \"sent(shops)\", below = 1 }]")
         .scenario()
         .expect_err("nobody");
     let wrong = wrong.render(false);
-    assert!(wrong.contains("did you mean `sent(shop)`?"), "{wrong}");
+    wrong.assert_contains("did you mean `sent(shop)`?");
 }
 
 #[test]
@@ -591,10 +558,10 @@ fn a_sweep_of_trials_that_test_nothing_says_so() {
         "not checked: fault 1 (kill): it never took effect",
         "warning: no send was promised anything, and nobody got a record",
     ] {
-        assert!(printed.contains(expected), "{printed}");
+        printed.assert_contains(expected);
     }
     let busy = on(&with_kill).program("shop", shop).sweep(0..2).to_string();
-    assert!(!busy.contains("warning"), "{busy}");
+    busy.assert_lacks("warning");
 }
 
 #[test]

@@ -9,6 +9,7 @@ use sim::program::{
     Timestamp, TimestampType, TopicPartition,
 };
 use sim::trial::Trial;
+use tests::text::AssertText as _;
 
 const SCENARIO: &str =
     "duration = \"10s\"\ncluster = { brokers = 3 }\ntopics = [{ name = \"orders\", partitions = 2 }]\n";
@@ -126,11 +127,9 @@ fn timestamps_headers_and_tombstones_arrive_as_sent() {
                 "stamped when it was sent"
             );
             let shown = format!("{deletes:?}");
-            assert!(
-                shown.contains("partition: orders/1") && shown.contains("payload: None"),
-                "{shown}"
-            );
-            assert!(!shown.contains("trial.uid"), "{shown}");
+            shown.assert_contains("partition: orders/1");
+            shown.assert_contains("payload: None");
+            shown.assert_lacks("trial.uid");
         });
     let outcome = trial.run(1);
     assert_eq!(outcome.assert_pass().records_consumed, 4);

@@ -8,6 +8,8 @@ use sim::program::{AutoOffsetReset, ConsumerConfig, Env, ProducerConfig, Produce
 use sim::trial::{Keep, Trial};
 use sim_events::checks::Word;
 
+use crate::services::checked_report;
+
 const SCENARIO: &str = r#"
 settle = "20s"
 forbid = ["needless-repeat", "overdue-commit", "scattered-key"]
@@ -142,12 +144,7 @@ fn check(seconds: u32, faults: &str, behaviours: &'static [Behaviour], verdict: 
     let text = format!("duration = '{seconds}s'\nfaults = [{faults}]{SCENARIO}");
     let trial = Trial::from_toml(&text).keep(Keep::Nothing);
     let run = trial.program("billing", move |env| billing(env, behaviours)).run(0);
-    let report = run.story() + &run.judgement.evidence;
-    assert!(
-        run.judgement.word == verdict && report.contains(phrase),
-        "expected {verdict} and {phrase:?}:\n{report}"
-    );
-    report
+    checked_report(&run, verdict, phrase)
 }
 
 #[track_caller]
@@ -164,13 +161,8 @@ fn fails(faults: &str, behaviours: &'static [Behaviour], phrase: &str) {
 fn a_clean_restart_must_not_repeat_anything() {
     let stop = "{ at = '5s', for = '1s', stop = 'client billing/1' }";
     fails(stop, &[CommitsEvery(50)], RESTART);
-    check(
-        25,
-        stop,
-        &[CommitsEvery(50), CommitsAtClose],
-        Word::Pass,
-        "1 of 1 faults",
-    );
+    let phrase = "1 of 1 faults";
+    check(25, stop, &[CommitsEvery(50), CommitsAtClose], Word::Pass, phrase);
     excused(stop, &[CommitsEvery(50), ExitsAsMember]);
 }
 

@@ -149,11 +149,8 @@ fn a_bound_without_samples_is_not_met() {
         ("lag(billing)", "500", shop("", "", ""), Status::Met),
         ("lag(billing)", "500", reads_nothing, Status::NotChecked),
     ] {
-        let outcome = run(
-            &format!("measures = [{{ that = '{that}', below = {below} }}]"),
-            &text,
-            0,
-        );
+        let limit = format!("measures = [{{ that = '{that}', below = {below} }}]");
+        let outcome = run(&limit, &text, 0);
         let measure = outcome.details.requirements.iter().next().unwrap();
         assert_eq!(
             (measure.kind, measure.status),

@@ -5,10 +5,12 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use sim::program::{
-    AutoOffsetReset, ConsumerClient, ConsumerConfig, ConsumerRecord, Env, ProducerConfig, ProducerRecord,
+    AutoOffsetReset, ConsumerClient, ConsumerConfig, ConsumerRecord, Env, ProducerClient, ProducerConfig,
+    ProducerRecord,
 };
-use sim::trial::{Keep, Outcome, Trial};
+use sim::trial::{Keep, Outcome, Run, Trial};
 use sim_events::checks::{Check, Clause, Word};
+use tests::text::AssertText as _;
 
 const CLUSTER: &str = r#"
 duration = "10s"
@@ -48,8 +50,12 @@ enum Behaviour {
 }
 use Behaviour::*;
 
-fn consumer(env: &Env, group: &str, auto_offset_reset: AutoOffsetReset) -> ConsumerClient {
-    env.consumer(settings(group, auto_offset_reset))
+/// A producer, and a member of `group` that reads `topic` from its start.
+fn clients(env: &Env, group: &str, topic: &str) -> (ProducerClient, ConsumerClient) {
+    let producer = env.producer(ProducerConfig::default());
+    let mut consumer = env.consumer(settings(group, AutoOffsetReset::Earliest));
+    consumer.subscribe(&[topic]);
+    (producer, consumer)
 }
 
 fn settings(group: &str, auto_offset_reset: AutoOffsetReset) -> ConsumerConfig {
@@ -129,11 +135,7 @@ async fn billing(env: Env, behaviours: &[Behaviour]) {
 }
 
 async fn retry(env: Env, from: &str, to: &str) {
-    let (producer, mut consumer) = (
-        env.producer(ProducerConfig::default()),
-        consumer(&env, from, AutoOffsetReset::Earliest),
-    );
-    consumer.subscribe(&[from]);
+    let (producer, mut consumer) = clients(&env, from, from);
     let mut waiting = VecDeque::new();
     loop {
         waiting.extend(consumer.poll(Duration::from_millis(200)).await.unwrap());
@@ -156,12 +158,17 @@ fn trial(keys: &[&str]) -> Trial {
 #[track_caller]
 fn assert_verdict(trial: &Trial, verdict: Word, phrase: &str) -> Outcome {
     let run = trial.run(0);
-    let report = run.story() + &run.judgement.evidence;
-    assert!(
-        run.judgement.word == verdict && report.contains(phrase),
-        "expected {verdict} and {phrase:?}:\n{report}"
-    );
+    checked_report(&run, verdict, phrase);
     run.outcome
+}
+
+/// Returns the report text that a user sees, after asserting the verdict and a phrase of that text.
+#[track_caller]
+pub fn checked_report(run: &Run, verdict: Word, phrase: &str) -> String {
+    let report = run.story() + &run.judgement.evidence;
+    assert_eq!(run.judgement.word, verdict, "{report}");
+    report.assert_contains(phrase);
+    report
 }
 
 #[track_caller]
@@ -208,11 +215,7 @@ fn an_allowed_loss_excuses_exactly_the_outputs_that_it_took() {
 #[test]
 fn a_worker_owes_its_outputs_without_transactions_too() {
     let careless = |env: Env| async move {
-        let (producer, mut consumer) = (
-            env.producer(ProducerConfig::default()),
-            consumer(&env, "billing", AutoOffsetReset::Earliest),
-        );
-        consumer.subscribe(&["orders"]);
+        let (producer, mut consumer) = clients(&env, "billing", "orders");
         loop {
             for record in consumer.poll(Duration::from_secs(1)).await.unwrap() {
                 let (work, size) = (env.process(&record), if record.offset().0 == 10 { 2 << 20 } else { 1 });
@@ -224,11 +227,8 @@ fn a_worker_owes_its_outputs_without_transactions_too() {
             }
         }
     };
-    let outcome = assert_verdict(
-        &trial(&[]).program("billing", careless),
-        Word::Violation,
-        "offset 10 of orders/0",
-    );
+    let tested = trial(&[]).program("billing", careless);
+    let outcome = assert_verdict(&tested, Word::Violation, "offset 10 of orders/0");
     assert_eq!(missing(&outcome), (1, None));
 }
 
@@ -236,12 +236,8 @@ fn a_worker_owes_its_outputs_without_transactions_too() {
 fn a_chain_of_retry_topics_gets_its_time() {
     let outcome = run(&[BY_ID], &[Retries], Word::Pass, "");
     assert!((30.0..40.0).contains(&outcome.sim_seconds), "{}", outcome.sim_seconds);
-    run(
-        &[BY_ID, "settle = \"15s\""],
-        &[Retries],
-        Word::Inconclusive,
-        "retry-2/0",
-    );
+    let phrase = "retry-2/0";
+    run(&[BY_ID, "settle = \"15s\""], &[Retries], Word::Inconclusive, phrase);
     let outcome = run(&[BY_ID], &[Retries, Drops(9)], Word::Violation, "offset 9 of orders/0");
     assert_eq!(missing(&outcome), (1, None));
 }
@@ -249,26 +245,16 @@ fn a_chain_of_retry_topics_gets_its_time() {
 #[test]
 fn a_paused_changelog_is_no_stall_but_a_paused_input_is() {
     for keys in [BY_ID, NO_PIPELINE] {
-        let outcome = run(
-            &[keys],
-            &[Changelog],
-            Word::Pass,
-            "changelog, which group billing seems to have paused",
-        );
+        let phrase = "changelog, which group billing seems to have paused";
+        let outcome = run(&[keys], &[Changelog], Word::Pass, phrase);
         assert!(outcome.sim_seconds < 13.0, "{}", outcome.sim_seconds);
         let outcome = run(&[keys], &[Changelog, Pauses(30)], Word::Violation, "stalled-consumer");
         let evidence = outcome.judgement.evidence;
-        assert!(
-            evidence.contains("(member ") && evidence.contains("orders/0"),
-            "{evidence}"
-        );
+        evidence.assert_contains("(member ");
+        evidence.assert_contains("orders/0");
     }
-    run(
-        &[BY_ID],
-        &[Changelog, Drops(30)],
-        Word::Violation,
-        "offset 30 of orders/0",
-    );
+    let phrase = "offset 30 of orders/0";
+    run(&[BY_ID], &[Changelog, Drops(30)], Word::Violation, phrase);
 }
 
 #[test]
@@ -285,12 +271,8 @@ fn a_start_at_latest_excuses_only_what_came_before_it() {
         );
     }
     run(&[BY_ID], &[Latest, NeverCommits], Word::Allowed, phrase);
-    run(
-        &[BY_ID],
-        &[Latest, SeeksToEnd(30)],
-        Word::Violation,
-        "offset 31 of orders/0",
-    );
+    let phrase = "offset 31 of orders/0";
+    run(&[BY_ID], &[Latest, SeeksToEnd(30)], Word::Violation, phrase);
 }
 
 #[test]
@@ -298,12 +280,8 @@ fn a_reset_to_latest_does_not_excuse_what_arrived_after_the_start() {
     let skipped = "auto.offset.reset=latest skipped to offset";
     let restart = r#"faults = [{ at = "5s", for = "2s", kill = "client billing/1" }]"#;
     let patient = r#"settle = "90s""#;
-    run(
-        &[BY_ID, patient, restart],
-        &[Latest, Assigns],
-        Word::Pass,
-        "1 of 1 faults took effect",
-    );
+    let phrase = "1 of 1 faults took effect";
+    run(&[BY_ID, patient, restart], &[Latest, Assigns], Word::Pass, phrase);
     run(
         &[BY_ID, patient, restart],
         &[Latest, Assigns, NeverCommits],
@@ -317,23 +295,16 @@ fn a_reset_to_latest_does_not_excuse_what_arrived_after_the_start() {
     // The producer learns of the new partitions before the service does.
     let cluster = CLUSTER.replace("rate = 10", r#"rate = 10, config = { "metadata.max.age.ms" = 500 }"#);
     let grown = Trial::from_toml(&[&cluster, BY_ID, patient, grow].join("\n")).keep(Keep::Nothing);
-    assert_verdict(
-        &grown.program("billing", |env| billing(env, &[Latest])),
-        Word::Violation,
-        skipped,
-    );
+    let tested = grown.program("billing", |env| billing(env, &[Latest]));
+    assert_verdict(&tested, Word::Violation, skipped);
 }
 
 #[test]
 fn an_unreadable_output_may_answer_one_input() {
     run(&[BY_ID], &[Unreadable(1)], Word::Inconclusive, "could not be matched");
     run(&[BY_ID], &[Unreadable(10)], Word::Inconclusive, "could not be matched");
-    let outcome = run(
-        &[BY_ID],
-        &[Unreadable(10), Drops(35)],
-        Word::Violation,
-        "offset 35 of orders/0",
-    );
+    let phrase = "offset 35 of orders/0";
+    let outcome = run(&[BY_ID], &[Unreadable(10), Drops(35)], Word::Violation, phrase);
     assert_eq!(missing(&outcome), (1, None));
 }
 
@@ -346,22 +317,14 @@ fn inputs_with_one_key_each_need_an_output_unless_they_are_merged() {
     );
     let merging = |pipeline: &str| pipeline.replace(" }", ", merges = true }");
     run(&[&merging(BY_KEY)], &[Drops(20)], Word::Pass, "");
-    run(
-        &[&merging(BY_ID)],
-        &[Drops(20)],
-        Word::Violation,
-        "offset 20 of orders/0",
-    );
+    let phrase = "offset 20 of orders/0";
+    run(&[&merging(BY_ID)], &[Drops(20)], Word::Violation, phrase);
 }
 
 #[test]
 fn among_inputs_with_one_id_the_lost_one_is_named() {
-    run(
-        &[BY_KEY],
-        &[Drops(40)],
-        Word::Violation,
-        "the input at offset 40 of orders/0",
-    );
+    let phrase = "the input at offset 40 of orders/0";
+    run(&[BY_KEY], &[Drops(40)], Word::Violation, phrase);
 }
 
 #[test]
@@ -378,11 +341,7 @@ fn a_group_with_work_to_commit_does_not_pass() {
 #[test]
 fn a_stall_names_the_error_that_its_client_keeps_getting() {
     let stubborn = |env: Env| async move {
-        let (producer, mut consumer) = (
-            env.producer(ProducerConfig::default()),
-            consumer(&env, "billing", AutoOffsetReset::Earliest),
-        );
-        consumer.subscribe(&["orders"]);
+        let (producer, mut consumer) = clients(&env, "billing", "orders");
         consumer.poll(Duration::from_secs(10)).await.unwrap();
         let mut tomorrow = env.timestamp();
         tomorrow.0 += 86_400_000;
@@ -394,11 +353,8 @@ fn a_stall_names_the_error_that_its_client_keeps_getting() {
             env.clock.sleep(Duration::from_secs(1)).await;
         }
     };
-    let outcome = assert_verdict(
-        &trial(&[BY_ID]).program("billing", stubborn),
-        Word::Violation,
-        "times with INVALID_TIMESTAMP",
-    );
+    let tested = trial(&[BY_ID]).program("billing", stubborn);
+    let outcome = assert_verdict(&tested, Word::Violation, "times with INVALID_TIMESTAMP");
     assert!(outcome.details.failed_sends["INVALID_TIMESTAMP"].count > 30);
     assert!(!outcome.details.unknown_sends.contains_key("INVALID_TIMESTAMP"));
 }
@@ -412,11 +368,8 @@ fn a_service_must_carry_on_while_a_broker_is_down() {
         (&[Pauses(80)], Word::Violation, "had failed over"),
     ] {
         let trial = Trial::from_toml(&format!("{scenario}settle = \"20s\"\n{BY_ID}\n{fault}")).keep(Keep::Nothing);
-        assert_verdict(
-            &trial.program("billing", move |env| billing(env, behaviours)),
-            verdict,
-            phrase,
-        );
+        let tested = trial.program("billing", move |env| billing(env, behaviours));
+        assert_verdict(&tested, verdict, phrase);
     }
 }
 
@@ -438,11 +391,8 @@ fn transactions_that_outlast_their_timeout_are_counted() {
         Trial::from_toml(&text).keep(Keep::Nothing)
     };
     for keys in ["", NO_PIPELINE] {
-        assert_verdict(
-            &sink("25s", keys),
-            Word::Allowed,
-            "outlasted transaction.timeout.ms (10s)",
-        );
+        let tested = sink("25s", keys);
+        assert_verdict(&tested, Word::Allowed, "outlasted transaction.timeout.ms (10s)");
         assert_verdict(&sink("70s", keys), Word::Violation, "acknowledged records");
     }
     let paused = r#"faults = [{ at = "5s", for = "18s", pause = "client sink/1" }]"#;
@@ -464,18 +414,12 @@ fn only_a_recent_fault_excuses_a_stall() {
         ("37s", Word::Inconclusive, "`settle` ended"),
     ] {
         let fault = format!("faults = [{{ at = '{at}', for = '1s', pause = 'client billing/1' }}]");
-        assert_verdict(
-            &edited(&[("10s", "40s")], &["settle = '15s'", &fault], &[Pauses(300)]),
-            verdict,
-            phrase,
-        );
+        let tested = edited(&[("10s", "40s")], &["settle = '15s'", &fault], &[Pauses(300)]);
+        assert_verdict(&tested, verdict, phrase);
     }
     let restart = "faults = [{ at = '2s', for = '1s', kill = 'client billing/1' }]";
-    assert_verdict(
-        &edited(&[("10s", "60s")], &["settle = '15s'", restart], &[Pauses(530)]),
-        Word::Violation,
-        "stalled-consumer",
-    );
+    let tested = edited(&[("10s", "60s")], &["settle = '15s'", restart], &[Pauses(530)]);
+    assert_verdict(&tested, Word::Violation, "stalled-consumer");
 }
 
 #[test]
@@ -508,31 +452,19 @@ fn a_group_gets_time_to_find_a_new_partition() {
             behaviours,
         )
     };
-    assert_verdict(
-        &grown("settle = '40s'", &[]),
-        Word::Pass,
-        "the service has not looked for the new partition",
-    );
-    assert_verdict(
-        &grown("settle = '40s'", &[Pauses(15)]),
-        Word::Violation,
-        "stalled-consumer",
-    );
+    let tested = grown("settle = '40s'", &[]);
+    assert_verdict(&tested, Word::Pass, "the service has not looked for the new partition");
+    let tested = grown("settle = '40s'", &[Pauses(15)]);
+    assert_verdict(&tested, Word::Violation, "stalled-consumer");
     // A service that assigns partitions manually has no group to discover a new partition for it.
-    assert_verdict(
-        &grown("settle = '40s'", &[Assigns]),
-        Word::Violation,
-        "stalled-consumer",
-    );
+    let tested = grown("settle = '40s'", &[Assigns]);
+    assert_verdict(&tested, Word::Violation, "stalled-consumer");
     let found = assert_verdict(&grown("settle = '400s'", &[]), Word::Pass, "");
     assert!(
         !found.untested.concat().contains("new partition"),
         "{:?}",
         found.untested
     );
-    assert_verdict(
-        &grown("settle = '22m'", &[NeverRefreshes]),
-        Word::Violation,
-        "stalled-consumer",
-    );
+    let tested = grown("settle = '22m'", &[NeverRefreshes]);
+    assert_verdict(&tested, Word::Violation, "stalled-consumer");
 }

@@ -33,13 +33,11 @@ fn assert_reaches(name: &str, situations: &[&str]) {
 
 #[test]
 fn logs_are_recovered_with_open_transactions() {
-    assert_reaches(
-        "transaction-recovery",
-        &[
-            "a log was recovered with its indexes, then a new follower had an open transaction",
-            "a new leader had an open transaction",
-        ],
-    );
+    let situations = [
+        "a log was recovered with its indexes, then a new follower had an open transaction",
+        "a new leader had an open transaction",
+    ];
+    assert_reaches("transaction-recovery", &situations);
 }
 
 #[test]
@@ -49,33 +47,25 @@ fn logs_are_truncated_with_open_transactions() {
 
 #[test]
 fn markers_time_out_and_lack_replicas() {
-    assert_reaches(
-        "transaction-markers",
-        &[
-            "WriteTxnMarkers was answered RequestTimedOut",
-            "WriteTxnMarkers was answered NotEnoughReplicas",
-        ],
-    );
+    let situations = [
+        "WriteTxnMarkers was answered RequestTimedOut",
+        "WriteTxnMarkers was answered NotEnoughReplicas",
+    ];
+    assert_reaches("transaction-markers", &situations);
 }
 
 #[test]
 fn transactions_time_out_and_their_ids_expire() {
-    assert_reaches(
-        "transaction-timeouts",
-        &["a transaction timed out", "a transactional id expired"],
-    );
+    let situations = ["a transaction timed out", "a transactional id expired"];
+    assert_reaches("transaction-timeouts", &situations);
 }
 
 #[test]
 fn changed_settings_take_effect() {
-    assert_reaches(
-        "storage-settings",
-        &["a topic's configs were set", "Produce was answered MessageTooLarge"],
-    );
-    assert_reaches(
-        "replication-settings",
-        &["a topic's configs were set, then a leader refused records"],
-    );
+    let situations = ["a topic's configs were set", "Produce was answered MessageTooLarge"];
+    assert_reaches("storage-settings", &situations);
+    let situations = ["a topic's configs were set, then a leader refused records"];
+    assert_reaches("replication-settings", &situations);
 }
 
 #[test]
@@ -87,14 +77,12 @@ fn topics_are_deleted_with_committed_offsets() {
 
 #[test]
 fn partitions_move_and_brokers_leave() {
-    assert_reaches(
-        "moves",
-        &[
-            "a replica was removed",
-            "a broker was unregistered",
-            "AlterPartition was answered NewLeaderElected",
-        ],
-    );
+    let situations = [
+        "a replica was removed",
+        "a broker was unregistered",
+        "AlterPartition was answered NewLeaderElected",
+    ];
+    assert_reaches("moves", &situations);
 }
 
 /// The scenarios in a folder of `scenarios`.

@@ -9,23 +9,9 @@ use super::measures::metric;
 use super::scenario::{Scenario, seconds, time};
 use super::{Case, Law};
 
-pub(super) const LAW: Law = Law {
-    name: "5 bystanders hide nothing",
-    share: 0.35,
-    check,
-};
-
-pub(super) const BASELINES: Law = Law {
-    name: "5 bystanders hide nothing: baselines",
-    share: 0.06,
-    check: check_baselines,
-};
-
-pub(super) const DRILLS: Law = Law {
-    name: "5 bystanders hide nothing: drills",
-    share: 0.02,
-    check: check_drills,
-};
+pub(super) const LAW: Law = Law::new("5 bystanders hide nothing", 0.35, check);
+pub(super) const BASELINES: Law = Law::new("5 bystanders hide nothing: baselines", 0.06, check_baselines);
+pub(super) const DRILLS: Law = Law::new("5 bystanders hide nothing: drills", 0.02, check_drills);
 
 /// A change that fails the baseline comparison must still fail it if both runs also have a larger fault and a slower
 /// group.

@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde_json::{Value, json};
 
-use super::measures::metric;
 use super::records::{self, Record};
 use super::scenario::Scenario;
 
@@ -17,66 +16,43 @@ type Program = Box<dyn Fn() -> Command + Sync>;
 /// The `trial` command under test.
 pub struct Trial {
     program: Program,
-    /// Another build that exports the records, for testing a release that has no `--records`.
-    exporter: Option<Program>,
     folder: PathBuf,
     runs: AtomicU64,
-    /// Whether the command is release 0.11.0 or older, and so has neither `on_time` nor `--records`.
-    is_old: bool,
 }
 
 impl Trial {
     /// Each run gets a temporary subfolder of `folder`.
     pub fn new(program: impl Fn() -> Command + Sync + 'static, folder: &Path) -> Trial {
         Trial {
-            is_old: !prints(program().args(["explain", "measures"]), "on_time("),
             program: Box::new(program),
-            exporter: None,
             folder: folder.to_owned(),
             runs: AtomicU64::new(0),
         }
     }
 
-    /// Takes the records from another build, which must simulate the same trials.
-    pub fn with_records_from(mut self, program: impl Fn() -> Command + Sync + 'static) -> Trial {
-        self.exporter = Some(Box::new(program));
-        self
-    }
-
     pub(super) fn run(&self, scenario: &Scenario) -> Outcome {
-        let mut measures = scenario.list("measures").to_vec();
-        measures.retain(|measure| !self.is_old || metric(measure) != "on_time");
-        let scenario = scenario.with_measures(measures);
         // Keeping the files of a trial that misses a bound would triple its cost.
         let arguments = "run law.toml --json --no-keep --keep-at-most 0 --no-plots --jobs 1 --out out";
-        let json = self.execute(&self.program, arguments, &scenario, |_, output| {
+        let json = self.execute(arguments, scenario, |_, output| {
             serde_json::from_slice(&output.stdout).ok()
         });
+        let scenario = scenario.clone();
         Outcome { scenario, json }
     }
 
-    /// The outcome and the records, from one trial if the command can export them.
-    pub(super) fn run_with_records(&self, scenario: &Scenario) -> (Outcome, Option<Vec<Record>>) {
-        if self.is_old || self.exporter.is_some() {
-            return (self.run(scenario), self.records(scenario));
-        }
-        let (json, records) = self.replay(&self.program, scenario);
-        let scenario = scenario.clone();
-        (Outcome { scenario, json }, Some(records))
-    }
-
-    /// The trial's records, or `None` if neither build can export them.
-    pub(super) fn records(&self, scenario: &Scenario) -> Option<Vec<Record>> {
-        let program = self.exporter.as_ref().or((!self.is_old).then_some(&self.program))?;
-        Some(self.replay(program, scenario).1)
-    }
-
-    fn replay(&self, program: &Program, scenario: &Scenario) -> (Value, Vec<Record>) {
+    /// The outcome and the records of one trial.
+    pub(super) fn run_with_records(&self, scenario: &Scenario) -> (Outcome, Vec<Record>) {
         let arguments = "replay law.toml --json --no-plots --records records.csv";
-        self.execute(program, arguments, scenario, |folder, output| {
+        let (json, records) = self.execute(arguments, scenario, |folder, output| {
             let csv = fs::read(folder.join("records.csv")).ok()?;
             Some((serde_json::from_slice(&output.stdout).ok()?, records::parse(&csv)))
-        })
+        });
+        let scenario = scenario.clone();
+        (Outcome { scenario, json }, records)
+    }
+
+    pub(super) fn records(&self, scenario: &Scenario) -> Vec<Record> {
+        self.run_with_records(scenario).1
     }
 
     pub(super) fn command(&self) -> Command {
@@ -91,17 +67,11 @@ impl Trial {
 
     /// Runs the command on `scenario`, and passes its output to `read`. The exit code is ignored, since most of these
     /// trials are meant to miss a bound.
-    fn execute<T>(
-        &self,
-        program: &Program,
-        arguments: &str,
-        scenario: &Scenario,
-        read: impl FnOnce(&Path, &Output) -> Option<T>,
-    ) -> T {
+    fn execute<T>(&self, arguments: &str, scenario: &Scenario, read: impl FnOnce(&Path, &Output) -> Option<T>) -> T {
         let folder = self.new_folder();
         fs::write(folder.join("law.toml"), scenario.to_string()).expect("a scenario file");
         let arguments = format!("{arguments} --seed {}", scenario.seed);
-        let output = program().args(arguments.split(' ')).current_dir(&folder).output();
+        let output = self.command().args(arguments.split(' ')).current_dir(&folder).output();
         let output = output.expect("the command starts");
         let Some(result) = read(&folder, &output) else {
             let error = String::from_utf8_lossy(&output.stderr);
@@ -110,10 +80,6 @@ impl Trial {
         fs::remove_dir_all(&folder).expect("the run's folder can be removed");
         result
     }
-}
-
-fn prints(command: &mut Command, text: &str) -> bool {
-    String::from_utf8_lossy(&command.output().expect("the command starts").stdout).contains(text)
 }
 
 /// A scenario and the output of `trial run --json` for it.

@@ -7,17 +7,8 @@ use super::folder::Folder;
 use super::scenario::{Scenario, text};
 use super::{Case, Law};
 
-pub(super) const PASSES: Law = Law {
-    name: "13 a pass has no doubts",
-    share: 1.0,
-    check: check_passes,
-};
-
-pub(super) const RESOLUTIONS: Law = Law {
-    name: "17 a doubt has a way out",
-    share: 0.5,
-    check: check_resolutions,
-};
+pub(super) const PASSES: Law = Law::new("13 a pass has no doubts", 1.0, check_passes);
+pub(super) const RESOLUTIONS: Law = Law::new("17 a doubt has a way out", 0.5, check_resolutions);
 
 const QUIET: &str = "--no-keep --keep-at-most 0 --no-plots --jobs 1";
 

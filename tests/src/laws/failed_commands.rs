@@ -9,11 +9,7 @@ use super::counters::Checks;
 use super::folder::Folder;
 use super::{Case, Law};
 
-pub(super) const LAW: Law = Law {
-    name: "10 a failed command leaves no pass",
-    share: 0.08,
-    check,
-};
+pub(super) const LAW: Law = Law::new("10 a failed command leaves no pass", 0.08, check);
 
 fn check(case: &Case<'_>, checks: &mut Checks) {
     let (folder, scenario) = (Folder::new(case.trial), case.scenario.with("faults", json!([])));

@@ -10,11 +10,7 @@ use super::measures::{self, metric, subject};
 use super::scenario::Scenario;
 use super::{Case, Law, oracle};
 
-pub(super) const LAW: Law = Law {
-    name: "3 giving up never helps",
-    share: 1.0,
-    check,
-};
+pub(super) const LAW: Law = Law::new("3 giving up never helps", 1.0, check);
 
 /// The minimum number of extra records that a variant must give up. Smaller differences between trials happen by
 /// chance.
@@ -73,7 +69,10 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
 /// measure's period starts.
 fn queued_before(case: &Case<'_>, group: &str) -> u64 {
     let start = case.scenario.start() as f64;
-    let earlier = (case.records.iter().flatten()).filter(|record| record.group == group && record.due < start);
+    let earlier = case
+        .records
+        .iter()
+        .filter(|record| record.group == group && record.due < start);
     earlier.filter_map(oracle::wait).filter(|wait| *wait > 2.0).count() as u64
 }
 

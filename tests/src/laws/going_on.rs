@@ -9,11 +9,7 @@ use super::folder::statuses;
 use super::scenario::{Scenario, seconds, time};
 use super::{Case, Law};
 
-pub(super) const LAW: Law = Law {
-    name: "14 going on changes nothing",
-    share: 0.06,
-    check,
-};
+pub(super) const LAW: Law = Law::new("14 going on changes nothing", 0.06, check);
 
 const COUNTS: [&str; 5] = ["lost", "failed", "skipped", "duplicated", "repeated"];
 

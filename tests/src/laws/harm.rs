@@ -7,11 +7,7 @@ use super::measures;
 use super::oracle::{Harm, Oracle};
 use super::{Case, Law};
 
-pub(super) const LAW: Law = Law {
-    name: "2 harm shows",
-    share: 1.0,
-    check,
-};
+pub(super) const LAW: Law = Law::new("2 harm shows", 1.0, check);
 
 fn check(case: &Case<'_>, checks: &mut Checks) {
     let (scenario, outcome) = (&case.scenario, &case.outcome);
@@ -29,10 +25,7 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
         }
     }
 
-    let (Some(faulty), Some(fault_free)) = (&case.records, &case.trial.records(&scenario.with("faults", json!([]))))
-    else {
-        return;
-    };
+    let (faulty, fault_free) = (&case.records, &case.trial.records(&scenario.with("faults", json!([]))));
     let oracle = Oracle {
         scenario,
         faulty,

@@ -7,11 +7,7 @@ use super::folder::Folder;
 use super::scenario::{text, time};
 use super::{Case, Law};
 
-pub(super) const BASELINES: Law = Law {
-    name: "17 a further test is never red: baselines",
-    share: 0.1,
-    check,
-};
+pub(super) const BASELINES: Law = Law::new("17 a further test is never red: baselines", 0.1, check);
 
 fn check(case: &Case<'_>, checks: &mut Checks) {
     let reader = case.scenario.readers()[0];

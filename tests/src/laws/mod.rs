@@ -112,6 +112,12 @@ struct Law {
     check: fn(&Case<'_>, &mut counters::Checks),
 }
 
+impl Law {
+    const fn new(name: &'static str, share: f64, check: fn(&Case<'_>, &mut counters::Checks)) -> Law {
+        Law { name, share, check }
+    }
+}
+
 /// A generated scenario and the results of its trial.
 struct Case<'a> {
     trial: &'a Trial,
@@ -119,8 +125,7 @@ struct Case<'a> {
     scenario: Scenario,
     /// The outcome of running the scenario with every measure, all without bounds.
     outcome: Outcome,
-    /// `None` if the command exports no records.
-    records: Option<Vec<Record>>,
+    records: Vec<Record>,
 }
 
 impl Case<'_> {

@@ -8,11 +8,7 @@ use super::measures::{self, COUNTS, below, metric, subject, with};
 use super::scenario::{Scenario, text, time};
 use super::{Case, Law};
 
-pub(super) const LAW: Law = Law {
-    name: "4 more harm never helps",
-    share: 0.25,
-    check,
-};
+pub(super) const LAW: Law = Law::new("4 more harm never helps", 0.25, check);
 
 fn check(case: &Case<'_>, checks: &mut Checks) {
     // Tighter bounds need no harmful fault and apply to any scenario, so a quarter of the seeds is enough.

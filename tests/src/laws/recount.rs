@@ -11,11 +11,7 @@ use super::records::Record;
 use super::scenario::seconds;
 use super::{Case, Law};
 
-pub(super) const LAW: Law = Law {
-    name: "1 recount",
-    share: 1.0,
-    check,
-};
+pub(super) const LAW: Law = Law::new("1 recount", 1.0, check);
 
 /// A count's JSON key, and a predicate for the records that it counts.
 type Count = (&'static str, fn(&Record) -> bool);
@@ -51,7 +47,7 @@ const COUNTS_WITH_CAUSES: [Count; 5] = [
 ];
 
 fn check(case: &Case<'_>, checks: &mut Checks) {
-    let Some(records) = &case.records else { return };
+    let records = &case.records;
     for topic in case.scenario.names("topics") {
         let (row, records) = (case.outcome.topic(topic), of_topic(records, topic));
         counts(case, topic, row, &TOPIC_COUNTS, &records, checks);

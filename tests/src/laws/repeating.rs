@@ -12,17 +12,8 @@ use super::counters::Checks;
 use super::folder::Folder;
 use super::{Case, Law};
 
-pub(super) const LAW: Law = Law {
-    name: "16 repeating destroys nothing",
-    share: 0.08,
-    check,
-};
-
-pub(super) const BASELINES: Law = Law {
-    name: "16 repeating keeps the baseline",
-    share: 0.03,
-    check: check_baselines,
-};
+pub(super) const LAW: Law = Law::new("16 repeating destroys nothing", 0.08, check);
+pub(super) const BASELINES: Law = Law::new("16 repeating keeps the baseline", 0.03, check_baselines);
 
 /// Pairs of a setup command (or `""`) and a subcommand with its output flags. `mutate` is left out, because its second
 /// run correctly passes with the scenarios that its first run added.

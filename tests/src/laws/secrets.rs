@@ -9,11 +9,7 @@ use super::counters::Checks;
 use super::folder::Folder;
 use super::{Case, Law};
 
-pub(super) const LAW: Law = Law {
-    name: "21 a secret stays in",
-    share: 0.3,
-    check,
-};
+pub(super) const LAW: Law = Law::new("21 a secret stays in", 0.3, check);
 
 /// A substring of every fake secret, which no output format escapes.
 const MARKER: &str = "Zq7MadeUp";

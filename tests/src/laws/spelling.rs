@@ -7,17 +7,8 @@ use super::folder::{Folder, statuses};
 use super::scenario::{Scenario, text};
 use super::{Case, Law};
 
-pub(super) const LAW: Law = Law {
-    name: "6 spelling does not matter",
-    share: 0.15,
-    check,
-};
-
-pub(super) const DRILLS: Law = Law {
-    name: "6 spelling does not matter: drills",
-    share: 0.02,
-    check: check_drills,
-};
+pub(super) const LAW: Law = Law::new("6 spelling does not matter", 0.15, check);
+pub(super) const DRILLS: Law = Law::new("6 spelling does not matter: drills", 0.02, check_drills);
 
 fn check(case: &Case<'_>, checks: &mut Checks) {
     let (folder, first) = (Folder::new(case.trial), case.limited());

@@ -8,11 +8,7 @@ use super::going_on::with_new_partitions;
 use super::scenario::Scenario;
 use super::{Case, Law};
 
-pub(super) const LAW: Law = Law {
-    name: "15 stating a default changes nothing",
-    share: 0.15,
-    check,
-};
+pub(super) const LAW: Law = Law::new("15 stating a default changes nothing", 0.15, check);
 
 fn check(case: &Case<'_>, checks: &mut Checks) {
     let limited = case.limited().with("forbid", json!(["lost", "skipped", "repeated"]));

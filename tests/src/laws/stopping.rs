@@ -11,11 +11,7 @@ use super::measures::{self, below, metric, subject};
 use super::scenario::{Scenario, seconds, time};
 use super::{Case, Law, bounds, oracle};
 
-pub(super) const LAW: Law = Law {
-    name: "8 stopping early never helps",
-    share: 0.25,
-    check,
-};
+pub(super) const LAW: Law = Law::new("8 stopping early never helps", 0.25, check);
 
 fn check(case: &Case<'_>, checks: &mut Checks) {
     check_ending(case, checks);
@@ -126,9 +122,7 @@ fn open_breaches(case: &Case<'_>) -> Vec<Value> {
 /// The end of the load also ends the faults. If the trial then has time to settle, its records really do finish sooner:
 /// when a pause is cut from 30 s to 4 s, the longest delay is 4 s. In that case the law applies only to recovery.
 fn open_stalls(case: &Case<'_>, is_abrupt: bool) -> Vec<Value> {
-    let Some(records) = &case.records else {
-        return Vec::new();
-    };
+    let records = &case.records;
     let (start, stop) = (case.scenario.start() as f64, stop(&case.scenario) as f64);
     let is_stalled = |group: &str| {
         let records = || {

@@ -9,23 +9,9 @@ use super::folder::Folder;
 use super::scenario::{Scenario, seconds, time};
 use super::{Case, Law};
 
-pub(super) const LAW: Law = Law {
-    name: "9 nothing tested is not met",
-    share: 0.4,
-    check,
-};
-
-pub(super) const BASELINES: Law = Law {
-    name: "9 nothing tested is not met: baselines",
-    share: 0.12,
-    check: check_baselines,
-};
-
-pub(super) const DRILLS: Law = Law {
-    name: "9 nothing tested is not met: drills",
-    share: 0.02,
-    check: check_drills,
-};
+pub(super) const LAW: Law = Law::new("9 nothing tested is not met", 0.4, check);
+pub(super) const BASELINES: Law = Law::new("9 nothing tested is not met: baselines", 0.12, check_baselines);
+pub(super) const DRILLS: Law = Law::new("9 nothing tested is not met: drills", 0.02, check_drills);
 
 fn check(case: &Case<'_>, checks: &mut Checks) {
     let reader = case.scenario.readers()[0];
@@ -64,11 +50,8 @@ fn after_the_load(case: &Case<'_>, scenario: &Scenario) -> Option<(&'static str,
     let start = scenario.start();
     let scenario = scenario.editing("producers", |producers| producers["stop"] = time(start - 15))?;
     // The backlog must be gone before the fault too, since it is also load.
-    let mut times = case
-        .trial
-        .records(&scenario)?
-        .into_iter()
-        .flat_map(|record| [record.sent, record.attempted, record.done]);
+    let records = case.trial.records(&scenario).into_iter();
+    let mut times = records.flat_map(|record| [record.sent, record.attempted, record.done]);
     let is_over = times.all(|time| time.is_none_or(|time| time < start as f64 - 2.0));
     is_over.then_some(("a fault after the load", scenario))
 }

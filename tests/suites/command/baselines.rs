@@ -1,6 +1,7 @@
 //! `--baseline`, and the plots over seeds.
 
 use serde_json::{Value, json};
+use tests::text::AssertText as _;
 
 use crate::Test;
 use crate::test_dir::{CommandOutput, TestDir};
@@ -68,11 +69,11 @@ fn a_longer_session_timeout_is_worse_than_the_baseline(dir: &TestDir) {
         .real("run scenarios --seeds 6..12 --baseline main --out new --markdown page.md --annotations --junit j.xml");
     worse.ended(1).prints("::error title=a::recovery is");
     let markdown = dir.text("new/baseline.md");
-    assert!(markdown.contains("| **a** | **recovery** |"), "{markdown}");
-    assert!(markdown.contains("| a | throughput |"), "{markdown}");
+    markdown.assert_contains("| **a** | **recovery** |");
+    markdown.assert_contains("| a | throughput |");
     assert!(dir.text("page.md").starts_with(&markdown));
-    assert!(dir.text("new/a/baseline.svg").contains("baseline: 6 seeds"));
-    assert!(dir.text("new/index.html").contains("Against the baseline"));
+    dir.text("new/a/baseline.svg").assert_contains("baseline: 6 seeds");
+    dir.text("new/index.html").assert_contains("Against the baseline");
     let headline = "1 of 1 scenario worse than the baseline";
     for (file, verdict) in [
         ("j.xml", "<failure"),
@@ -88,7 +89,7 @@ fn a_longer_session_timeout_is_worse_than_the_baseline(dir: &TestDir) {
     dir.real("report new --baseline main --tolerance 300%")
         .ended(0)
         .prints("within tolerance");
-    assert!(!dir.text("new/summary.md").contains(headline));
+    dir.text("new/summary.md").assert_lacks(headline);
     dir.real("report same --baseline new").ended(0).prints("better");
 
     // Keep the same recovery times, but mark them as lower bounds.
@@ -146,7 +147,7 @@ fn a_further_test_meets_the_baseline_and_hides_no_regression(dir: &TestDir) {
         ("below = 900", "below = 800"),
     ] {
         let output = compare_edited(dir, &[edit]).ended(0);
-        assert!(!output.out.contains("\nnote:"), "{}", output.out);
+        output.out.assert_lacks("\nnote:");
         compare_edited(dir, &[edit, slower]).ended(1);
     }
     dir.write("suite/b.toml", PAUSE);
@@ -216,7 +217,8 @@ fn latencies_and_measures_are_compared_with_the_baseline(dir: &TestDir) {
         .ended(0)
         .prints("add `--out DIR`");
     dir.real("run a.toml --seeds 0..2").ended(0);
-    assert!(dir.text("trial-runs/latest/a/seeds.svg").contains("over 2 seeds"));
+    dir.text("trial-runs/latest/a/seeds.svg")
+        .assert_contains("over 2 seeds");
 }
 
 /// A scenario in which every seed loses a few records.
@@ -258,7 +260,7 @@ poison = 0.1
 
 /// The result of the `--baseline` comparison for the scenario with this index.
 fn verdict(dir: &TestDir, folder: &str, index: usize) -> Value {
-    let mut summary: Value = serde_json::from_str(&dir.text(&format!("{folder}/summary.json"))).unwrap();
+    let mut summary = dir.json(&format!("{folder}/summary.json"));
     summary["scenarios"][index]["row"]["baseline"].take()
 }
 
@@ -276,18 +278,14 @@ fn a_large_loss_in_one_of_three_seeds_is_worse(dir: &TestDir) {
     let worse = verdict(dir, "new", 0)["worse"].take();
     let mut sentences = worse.as_array().unwrap().iter().filter_map(Value::as_str);
     let sentence = sentences.find(|one| one.starts_with("lost in orders is")).unwrap();
-    assert!(
-        sentence.ends_with(&format!("in seed {})", large[0]["seed"])),
-        "{sentence}"
-    );
+    sentence.assert_ends_with(&format!("in seed {})", large[0]["seed"]));
 }
 
 fn seeds_and_comments_are_no_edit_of_a_scenario(dir: &TestDir) {
     let fingerprint = |seeds: &str, text: &str| {
         dir.write("a.toml", &format!("seeds = '{seeds}'\n{text}"));
         dir.real("run a.toml --out out").ended(0);
-        let summary: Value = serde_json::from_str(&dir.text("out/summary.json")).unwrap();
-        summary["scenarios"][0]["row"]["fingerprint"].clone()
+        dir.first_row("out")["fingerprint"].clone()
     };
     let original = fingerprint("0..1", SMALL_LOSS);
     assert_eq!(fingerprint("1..2", &format!("{SMALL_LOSS}# A comment.")), original);
@@ -302,9 +300,10 @@ fn a_known_outage_hides_none_in_another_topic(dir: &TestDir) {
     dir.real("run a.toml --baseline main --set topics.payments.config.min.insync.replicas=3 --out new")
         .ended(1);
     let worse = verdict(dir, "new", 0)["worse"].to_string();
-    assert!(worse.contains("longest outage in payments is"), "{worse}");
-    assert!(worse.contains("peak lag in billing is"), "{worse}");
-    assert!(!worse.contains("clicks") && !worse.contains("stats"), "{worse}");
+    worse.assert_contains("longest outage in payments is");
+    worse.assert_contains("peak lag in billing is");
+    worse.assert_lacks("clicks");
+    worse.assert_lacks("stats");
 }
 
 fn new_dead_letters_are_worse(dir: &TestDir) {
@@ -396,7 +395,7 @@ fn what_a_baseline_cannot_judge_is_stated(dir: &TestDir) {
     }
     let (both, fresh) = (verdict(dir, "new", 0), verdict(dir, "new", 1));
     assert!(both["judged"].as_u64() > Some(0) && fresh["judged"] == 0);
-    assert!(both["notes"].to_string().contains("gone: removed"));
+    both["notes"].to_string().assert_contains("gone: removed");
     assert!(fresh["is_added"] == true);
 
     edit_summary(dir, "main", |summary| figures(summary).clear());

@@ -1,5 +1,7 @@
 //! `trial capacity`.
 
+use tests::text::AssertText as _;
+
 use crate::Test;
 use crate::test_dir::TestDir;
 
@@ -44,7 +46,7 @@ fn a_hot_key_limits_a_group(dir: &TestDir) {
         "storage: ",
         "plot: trial-runs/capacity/",
     ] {
-        assert!(output.err.contains(phrase), "{}", output.err);
+        output.prints_err(phrase);
     }
     let plot = "trial-runs/capacity/hot-partitions-group-hot-key.svg".to_owned();
     assert!(dir.files().contains(&plot));
@@ -133,18 +135,13 @@ fn a_short_load_has_no_steady_state(dir: &TestDir) {
     dir.write("file.toml", SLOW_DISK);
     let output = dir.real("capacity file.toml --duration 4s").ended(0);
     let phrase = "there is no steady state: the load is too short";
-    assert!(
-        output.out.contains(phrase) && !output.out.contains("carries"),
-        "{}",
-        output.out
-    );
+    output.prints_out(phrase);
+    output.out.assert_lacks("carries");
 }
 
 /// Three disks of 100 GB, at a price of 0.5 per GB per month.
 fn storage_has_a_price(dir: &TestDir) {
-    dir.write(
-        "priced.toml",
-        "duration = \"10s\"
+    let scenario = "duration = \"10s\"
 [cluster.hardware]
 disk_size = \"100GB\"
 disk_price = 0.5
@@ -159,8 +156,8 @@ record_size = 1000
 [[measures]]
 that = \"sent()\"
 below = 100.5
-",
-    );
+";
+    dir.write("priced.toml", scenario);
     let output = dir.real("capacity priced.toml").ended(0);
     let before = |phrase: &str| -> f64 {
         let (start, _) = output
@@ -209,11 +206,7 @@ measures = [{ that = "sent()", below = 60 }]
         .filter(|trial| trial["verdict"] == "pass")
         .count();
     assert_eq!(found["seeds_held"], passed);
-    assert!(
-        output.err.contains(&format!("\n{passed} of 20 seeds held at ")),
-        "{}",
-        output.err
-    );
+    output.prints_err(&format!("\n{passed} of 20 seeds held at "));
 }
 
 fn designs_are_compared(dir: &TestDir) {
@@ -235,11 +228,7 @@ fn designs_are_compared(dir: &TestDir) {
 
 fn what_cannot_be_scaled_is_refused(dir: &TestDir) {
     let output = dir.trial(&format!("capacity {FILE} --vary brokers=2")).ended(64);
-    assert!(
-        output.err.contains("3 replicas do not fit on 2 brokers"),
-        "{}",
-        output.err
-    );
+    output.prints_err("3 replicas do not fit on 2 brokers");
     let output = dir.trial(&format!("capacity {FILE} --vary racks=2")).ended(64);
-    assert!(output.err.contains("`racks` cannot be varied"), "{}", output.err);
+    output.prints_err("`racks` cannot be varied");
 }

@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use tests::text::AssertText as _;
+
 use crate::Test;
 use crate::test_dir::{CommandOutput, TestDir};
 
@@ -20,10 +22,8 @@ pub const TESTS: &[(&str, Test)] = tests![
 
 fn shipped_scenarios_need_no_files(dir: &TestDir) {
     let list = dir.trial("list --shipped durability").ended(0).out;
-    assert!(
-        list.contains("\n  durability/nemesis ") && !list.contains("groups/nemesis"),
-        "{list}"
-    );
+    list.assert_contains("\n  durability/nemesis ");
+    list.assert_lacks("groups/nemesis");
     let run = dir.trial("run --shipped durability/nemesis hot-partitions/even-keys --seed 3 --json");
     let lines = run.ended(0).json();
     let names: Vec<&str> = lines.iter().filter_map(|line| line["scenario"].as_str()).collect();
@@ -32,14 +32,15 @@ fn shipped_scenarios_need_no_files(dir: &TestDir) {
     // The stand-in simulator loses nothing, so the loss that this scenario expects does not occur.
     let run = dir.trial("run --shipped durability/isolated-leader-acks-1").ended(1);
     assert_eq!(run.last_line(), "trial run shipped:durability/isolated-leader-acks-1");
-    let real = |arguments: &str| CommandOutput::by(dir.command(arguments).env("TRIAL_STAND_IN", "real"));
-    let run = real("run --shipped durability/two-elections --seed 0 --quirk truncate-to-high-watermark").ended(1);
+    let run = dir
+        .real("run --shipped durability/two-elections --seed 0 --quirk truncate-to-high-watermark")
+        .ended(1);
     let line = run.last_line().strip_prefix("trial ").expect("a command");
     assert_eq!(
         line.split_once(" --digest ").expect("a digest").0,
         "replay shipped:durability/two-elections --seed 0 --quirk truncate-to-high-watermark"
     );
-    real(line).ended(1);
+    dir.real(line).ended(1);
     dir.trial("replay shipped:durability/nemesis --seed 3").ended(0);
     dir.trial("lint shipped:durability/nemesis").ended(0);
 
@@ -63,12 +64,8 @@ fn list_explain_and_lint(dir: &TestDir) {
     dir.scenario("suite/one", "the first thing", "");
     dir.scenario("two", "another", "");
     let list = dir.trial("list").ended(0);
-    assert!(
-        list.out
-            .starts_with("scenarios\n  suite/one  the first thing\n  two        another\n\nchecks\n  panic "),
-        "{}",
-        list.out
-    );
+    list.out
+        .assert_starts_with("scenarios\n  suite/one  the first thing\n  two        another\n\nchecks\n  panic ");
     for what in ["ack-before-isr", "power_loss", "L8 "] {
         assert!(list.out.contains(&format!("\n  {what}")), "{what}");
     }
@@ -115,33 +112,21 @@ fn list_explain_and_lint(dir: &TestDir) {
         "error: nothing is called `lost-wriet`\n  hint: did you mean `lost-write`?\n"
     );
     let nameless = CommandOutput::by(dir.command("explain").arg("")).ended(64);
-    assert!(
-        nameless.err.starts_with("error: nothing is called ``\n  hint: "),
-        "{}",
-        nameless.err
-    );
+    nameless.err.assert_starts_with("error: nothing is called ``\n  hint: ");
     let lint = dir.trial("lint scenarios").ended(0);
     assert_eq!(
         (lint.out.as_str(), lint.err.as_str()),
         ("2 scenarios: 0 wrong, 0 doubtful\n", "")
     );
-    dir.write(
-        "scenarios/three.toml",
-        "[[topics]]\nname = \"orders\"\n[cluster]\nbrokres = 3\n",
-    );
+    let text = "[[topics]]\nname = \"orders\"\n[cluster]\nbrokres = 3\n";
+    dir.write("scenarios/three.toml", text);
     dir.write("scenarios/four.toml", "[[topics]]\nname = \"orders\"\n");
     let lint = dir.trial("lint scenarios").ended(64);
     assert_eq!(lint.out, "4 scenarios: 1 wrong, 1 doubtful\n");
-    assert!(
-        lint.err.contains("[scenarios/three.toml:4:1]") && lint.err.contains("hint: did you mean `brokers`?"),
-        "{}",
-        lint.err
-    );
-    assert!(
-        lint.err.contains("warning: no record is ever sent") && !lint.err.contains("teaches"),
-        "{}",
-        lint.err
-    );
+    lint.prints_err("[scenarios/three.toml:4:1]");
+    lint.prints_err("hint: did you mean `brokers`?");
+    lint.prints_err("warning: no record is ever sent");
+    lint.err.assert_lacks("teaches");
 }
 
 fn all_that_is_listed_is_explained(dir: &TestDir) {
@@ -178,7 +163,7 @@ fn without_scenarios_all_else_is_listed(dir: &TestDir) {
     fs::remove_dir(dir.0.join("scenarios")).expect("it is empty");
     let list = dir.trial("list").ended(0);
     assert_eq!(list.err, "note: no scenarios are listed: scenarios does not exist\n");
-    assert!(list.out.starts_with("checks\n  panic "), "{}", list.out);
+    list.out.assert_starts_with("checks\n  panic ");
     for what in ["ack-before-isr", "power_loss"] {
         assert!(list.out.contains(&format!("\n  {what}")), "{what}");
     }
@@ -191,11 +176,8 @@ fn lint_judges_all_that_is_there(dir: &TestDir) {
     dir.write("broken.toml", "topics = 3");
     let lint = dir.trial("lint missing.toml broken.toml scenarios").ended(64);
     assert_eq!(lint.out, "2 scenarios: 1 wrong, 0 doubtful; 1 path cannot be used\n");
-    assert!(
-        lint.err.starts_with("error: missing.toml does not exist\n") && lint.err.contains("[broken.toml:1:"),
-        "{}",
-        lint.err
-    );
+    lint.err.assert_starts_with("error: missing.toml does not exist\n");
+    lint.prints_err("[broken.toml:1:");
     #[cfg(unix)]
     {
         std::os::unix::fs::symlink("nowhere", dir.0.join("scenarios/link.toml")).expect("a link");
@@ -206,11 +188,8 @@ fn lint_judges_all_that_is_there(dir: &TestDir) {
             ("2 scenarios: 1 wrong, 0 doubtful\n", error)
         );
         let list = dir.trial("list").ended(64);
-        assert!(
-            list.out.starts_with("scenarios\n  one  the first thing\n\nchecks"),
-            "{}",
-            list.out
-        );
+        list.out
+            .assert_starts_with("scenarios\n  one  the first thing\n\nchecks");
         assert_eq!(list.err, error);
         assert_eq!(dir.trial("run scenarios").ended(64).err, error);
     }
@@ -219,12 +198,11 @@ fn lint_judges_all_that_is_there(dir: &TestDir) {
 fn init_writes_a_scenario_that_passes(dir: &TestDir) {
     let output = dir.trial("init").ended(0);
     assert_eq!(output.last_line(), "run it with: trial run scenario.toml");
-    let schema = fs::read_to_string(dir.0.join("trial.schema.json")).expect("the schema");
+    let schema = dir.text("trial.schema.json");
     assert_eq!(schema, dir.trial("schema").ended(0).out);
     assert!(dir.trial("lint scenario.toml").ended(0).err.is_empty());
 
-    let mut run = dir.command("run scenario.toml --seed 0 --json");
-    let trials = CommandOutput::by(run.env("TRIAL_STAND_IN", "real")).ended(0).json();
+    let trials = dir.real("run scenario.toml --seed 0 --json").ended(0).json();
     assert_eq!(trials[0]["faults_fired"], 2);
     assert!(trials[0]["records_consumed"].as_u64() > Some(5_000));
 }
@@ -235,26 +213,20 @@ fn init_takes_real_settings(dir: &TestDir) {
     dir.write("app.conf", "acks=1\nqueuing.strategy=lifo\nsasl.password=hunter2\n");
     let from = "--from server.properties --from producer=app.conf";
     let output = dir.trial(&format!("init {from}")).ended(0);
-    assert!(output.out.contains("app.conf: a librdkafka producer"), "{}", output.out);
-    assert!(output.err.contains("warning: app.conf:2: left out `queuing.strategy`"));
-    let scenario = fs::read_to_string(dir.0.join("scenario.toml")).expect("the scenario");
-    assert!(![output.out, output.err, scenario].concat().contains("hunter2"));
+    output.prints_out("app.conf: a librdkafka producer");
+    output.prints_err("warning: app.conf:2: left out `queuing.strategy`");
+    let scenario = dir.text("scenario.toml");
+    [output.out, output.err, scenario].concat().assert_lacks("hunter2");
 
     // One broker cannot hold the three replicas of the offsets topic.
     let output = dir.real("run scenario.toml --seed 0").ended(1);
-    assert!(output.out.contains("no group gets a coordinator"), "{}", output.out);
-    dir.write(
-        "server.properties",
-        &format!("{node}offsets.topic.replication.factor=1"),
-    );
+    output.prints_out("no group gets a coordinator");
+    let text = format!("{node}offsets.topic.replication.factor=1");
+    dir.write("server.properties", &text);
     dir.trial(&format!("init {from}")).ended(64);
     dir.trial(&format!("init fixed.toml {from}")).ended(0);
     let output = dir.real("run fixed.toml --seed 0 --json").ended(2);
-    assert!(
-        output.err.contains("the import left out `queuing.strategy`"),
-        "{}",
-        output.err
-    );
+    output.prints_err("the import left out `queuing.strategy`");
     assert!(output.json()[0]["records_consumed"].as_u64() > Some(4_000));
 
     let output = dir.trial("init none.toml --from missing.properties").ended(64);
@@ -263,14 +235,11 @@ fn init_takes_real_settings(dir: &TestDir) {
 
 fn init_replaces_no_file(dir: &TestDir) {
     dir.write("mine/trial.schema.json", "{}");
-    assert!(
-        dir.trial("init mine")
-            .ended(0)
-            .out
-            .contains("kept mine/trial.schema.json")
-    );
+    dir.trial("init mine")
+        .ended(0)
+        .prints_out("kept mine/trial.schema.json");
     dir.write("mine/scenario.toml", "# edited");
-    assert!(dir.trial("init mine").ended(64).err.contains("already exists"));
+    dir.trial("init mine").ended(64).prints_err("already exists");
     for (file, text) in [("trial.schema.json", "{}"), ("scenario.toml", "# edited")] {
         assert_eq!(
             fs::read_to_string(dir.0.join("mine").join(file)).expect("it is there"),

@@ -1,7 +1,5 @@
 //! Tests the plots and the index page's charts, with the real simulator.
 
-use std::fs;
-
 use reports::chart;
 use reports::curves::Curves;
 use reports::record::{self, RunRecord};
@@ -27,10 +25,6 @@ topic = 'orders'
 rate = 20
 ";
 
-fn text(dir: &TestDir, file: &str) -> String {
-    fs::read_to_string(dir.0.join(file)).expect(file)
-}
-
 fn run(dir: &TestDir, keys: &str) -> RunRecord {
     dir.write("shop.toml", &format!("{keys}{SHOP}"));
     dir.real("run shop.toml --seed 0 --verify-every 0 --out out").ended(0);
@@ -45,14 +39,17 @@ fn charts_have_the_peak_of_the_terminal(dir: &TestDir) {
         record.lag_peaks()["billing"].iter().any(|lag| *lag > 2 * peak),
         "start-up has the highest lag"
     );
-    let plot = text(dir, "out/shop/0/lag.svg");
+    let plot = dir.text("out/shop/0/lag.svg");
     let texts: Vec<&str> = plot.lines().filter(|line| !line.starts_with('<')).collect();
     assert!(
         texts.ends_with(&["peak after start-up", "total", &peak.to_string()]),
         "{texts:?}"
     );
     assert!(texts.contains(&"start-up"));
-    assert!(text(dir, "out/index.html").contains(&format!("peak {peak} after start-up")));
+    assert!(
+        dir.text("out/index.html")
+            .contains(&format!("peak {peak} after start-up"))
+    );
 }
 
 fn charts_of_a_long_trial_keep_a_short_hang(dir: &TestDir) {
@@ -87,8 +84,8 @@ config = {{ 'enable.idempotence' = {{ choose = [true, false] }}, 'request.timeou
         let record = record::load(&dir.0.join(format!("{jobs}/shop/{seed}/record.json"))).expect("it is kept");
         let duplicated = record.details.account.total(Count::Duplicated).expect("a count");
         let label = format!("{duplicated} duplicated");
-        assert!(text(dir, &format!("{jobs}/index.html")).contains(&format!("● {label}")));
-        assert!(text(dir, &format!("{jobs}/shop/{seed}/throughput.svg")).contains(&label));
+        assert!(dir.text(&format!("{jobs}/index.html")).contains(&format!("● {label}")));
+        assert!(dir.text(&format!("{jobs}/shop/{seed}/throughput.svg")).contains(&label));
     }
 }
 

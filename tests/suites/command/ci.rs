@@ -6,6 +6,7 @@ use std::process::Command;
 
 use serde_json::Value;
 use serde_norway::Value as Yaml;
+use tests::text::AssertText as _;
 
 use crate::Test;
 use crate::test_dir::{CommandOutput, TestDir};
@@ -26,7 +27,7 @@ pub const TESTS: &[(&str, Test)] = tests![
 ];
 
 /// The scenarios of a run's JSON lines, each with its seed.
-fn trials(output: &CommandOutput) -> Vec<(String, u64)> {
+pub fn trials(output: &CommandOutput) -> Vec<(String, u64)> {
     let of = |line: &Value| {
         let scenario = line["scenario"].as_str().expect("a name").to_owned();
         (scenario, line["seed"].as_u64().expect("a seed"))
@@ -68,32 +69,18 @@ fn the_shards_of_a_run_are_the_whole(dir: &TestDir) {
     for name in ["a ", "b ", "c "] {
         assert_eq!(row(&merged, name), row(&output, name));
     }
-    assert!(
-        merged
-            .out
-            .contains("14 of 40 trials of b (35.0 %), first with seed 0\n"),
-        "{}",
-        merged.out
-    );
+    merged.prints_out("14 of 40 trials of b (35.0 %), first with seed 0\n");
     assert_eq!(merged.last_command(), "trial replay scenarios/b.toml --seed 0");
     for file in ["summary.json", "summary.md", "j.xml", "page.md"] {
         assert!(dir.0.join("merged").join(file).is_file(), "{file}");
     }
     let output = dir.trial("merge part-1 part-1").ended(64);
-    assert!(
-        output.err.contains("has seed 0 of a, which another summary has too"),
-        "{}",
-        output.err
-    );
+    output.prints_err("has seed 0 of a, which another summary has too");
     let output = dir.trial("merge scenarios").ended(64);
-    assert!(
-        output.err.contains("error: scenarios/summary.json cannot be read: "),
-        "{}",
-        output.err
-    );
+    output.prints_err("error: scenarios/summary.json cannot be read: ");
     for wrong in ["0/3", "4/3", "a/b"] {
         let output = dir.trial(&format!("run scenarios --shard {wrong}")).ended(64);
-        assert!(output.err.contains("a shard is `m/n`"), "{}", output.err);
+        output.prints_err("a shard is `m/n`");
     }
 }
 
@@ -106,17 +93,13 @@ fn a_merge_names_missing_shards(dir: &TestDir) {
     fs::create_dir(dir.0.join("s2")).expect("is made");
     let missing = "shards 2,4-6 of 6 are missing";
     let output = dir.trial("merge s1 s3").ended(2);
-    assert!(output.out.contains(missing), "{}", output.out);
+    output.prints_out(missing);
     let output = dir.trial("merge s1 s2 s3").ended(64);
-    assert!(output.err.contains("`--shards N` skips"), "{}", output.err);
+    output.prints_err("`--shards N` skips");
     let output = dir
         .trial("merge s1 s2 s3 s4 --shards 6 --out some --junit some/junit.xml --annotations")
         .ended(2);
-    assert!(
-        output.out.contains(&format!("incomplete run::{missing}")),
-        "{}",
-        output.out
-    );
+    output.prints_out(&format!("incomplete run::{missing}"));
     for file in ["summary.md", "index.html", "junit.xml"] {
         let text = fs::read_to_string(dir.0.join("some").join(file)).expect("is there");
         assert!(text.contains(missing), "{file}: {text}");
@@ -126,9 +109,9 @@ fn a_merge_names_missing_shards(dir: &TestDir) {
         shard(m).ended(0);
     }
     let output = dir.trial("merge some s2 s4 s5 --shards 6").ended(2);
-    assert!(output.out.contains("shard 6 of 6 is missing"), "{}", output.out);
+    output.prints_out("shard 6 of 6 is missing");
     let output = dir.trial("merge some s2 s4 s5 s6 --shards 6").ended(0);
-    assert!(!output.out.contains("missing"), "{}", output.out);
+    output.out.assert_lacks("missing");
 
     dir.trial("run scenarios --seeds 9..10 --out unsharded").ended(0);
     for (folders, error) in [
@@ -141,7 +124,7 @@ fn a_merge_names_missing_shards(dir: &TestDir) {
         ("s7 --shards 6", "all shards are missing"),
     ] {
         let output = dir.trial(&format!("merge {folders}")).ended(64);
-        assert!(output.err.contains(error), "{}", output.err);
+        output.prints_err(error);
     }
 }
 
@@ -165,13 +148,13 @@ fn a_merge_gathers_the_files_of_failures(dir: &TestDir) {
     }
     let trial = "durability/two-elections/0";
     let output = dir.trial("merge s2 s1").ended(1);
-    assert!(output.out.contains(&format!("\n  s1/{trial}\n")), "{}", output.out);
+    output.prints_out(&format!("\n  s1/{trial}\n"));
     // The merged run can also be written into the folder of a shard.
     for out in ["all", "s1"] {
         let output = dir.trial(&format!("merge s2 s1 --out {out}")).ended(1);
-        assert!(output.out.contains(&format!("\n  {out}/{trial}\n")), "{}", output.out);
+        output.prints_out(&format!("\n  {out}/{trial}\n"));
         let index = fs::read_to_string(dir.0.join(out).join("index.html")).expect("is there");
-        assert!(index.contains(&format!("href=\"{trial}/report.html\"")), "{index}");
+        index.assert_contains(&format!("href=\"{trial}/report.html\""));
     }
 }
 
@@ -199,12 +182,8 @@ fn a_run_for_a_time_takes_further_seeds(dir: &TestDir) {
         a.iter().copied().eq(7..7 + a.len() as u64) && b[0] == 40,
         "from the first seed on, none left out"
     );
-    assert!(output.err.contains(" seeds per scenario"), "{}", output.err);
-    assert!(
-        output.err.contains("trial replay scenarios/b.toml --seed 41"),
-        "{}",
-        output.err
-    );
+    output.prints_err(" seeds per scenario");
+    output.prints_err("trial replay scenarios/b.toml --seed 41");
     for wrong in ["--for 0s", "--for 10", "--for 1s --seed 3", "--for 1s --seeds 0..3"] {
         dir.trial(&format!("run scenarios {wrong}")).ended(64);
     }
@@ -213,33 +192,23 @@ fn a_run_for_a_time_takes_further_seeds(dir: &TestDir) {
 fn a_run_leaves_summaries(dir: &TestDir) {
     dir.scenario("durability/good", "nothing", "");
     dir.trial("run scenarios --seeds 0..20 --out passed").ended(0);
-    let page = fs::read_to_string(dir.0.join("passed/summary.md")).expect("is there");
-    assert!(
-        page.starts_with("## trial: 1 scenario as expected\n\n20 trials, build `"),
-        "{page}"
-    );
-    let json = fs::read_to_string(dir.0.join("passed/summary.json")).expect("is there");
-    let json: Value = serde_json::from_str(&json).expect("is JSON");
+    let page = dir.text("passed/summary.md");
+    page.assert_starts_with("## trial: 1 scenario as expected\n\n20 trials, build `");
+    let json = dir.json("passed/summary.json");
     assert_eq!(json["scenarios"][0]["row"]["verdict"], "pass");
     assert_eq!(json["scenarios"][0]["seeds"], serde_json::json!([[0, 20]]));
     dir.scenario("durability/bad", "loses/2", "");
     dir.trial("run scenarios --junit out/j.xml --markdown out/page.md --annotations")
         .ended(1);
-    let page = fs::read_to_string(dir.0.join("out/page.md")).expect("is there");
-    assert!(page.contains("- **lost-write: the only copy died**: "), "{page}");
-    assert!(
-        page.contains("`trial replay scenarios/durability/bad.toml --seed 0 --digest 0000000000005bd1`"),
-        "{page}"
-    );
-    let xml = fs::read_to_string(dir.0.join("out/j.xml")).expect("is there");
-    assert!(
-        xml.contains("<testsuite name=\"durability\" tests=\"2\" skipped=\"0\" errors=\"0\" failures=\"1\">"),
-        "{xml}"
-    );
+    let page = dir.text("out/page.md");
+    page.assert_contains("- **lost-write: the only copy died**: ");
+    page.assert_contains("`trial replay scenarios/durability/bad.toml --seed 0 --digest 0000000000005bd1`");
+    let xml = dir.text("out/j.xml");
+    xml.assert_contains("<testsuite name=\"durability\" tests=\"2\" skipped=\"0\" errors=\"0\" failures=\"1\">");
     // The page is appended to, because it summarizes a whole CI job.
     dir.trial("run scenarios --markdown out/page.md --keep-at-most 0")
         .ended(1);
-    let twice = fs::read_to_string(dir.0.join("out/page.md")).expect("is there");
+    let twice = dir.text("out/page.md");
     assert!(twice.len() > page.len() && twice.starts_with(&page));
 }
 
@@ -252,7 +221,7 @@ fn few_files_are_kept_of_many_failures(dir: &TestDir) {
     assert_eq!(records.count(), 2);
     // Of 100 seeds, 67 are multiples of 2 or 3.
     let expected = "files of 65 more failing trials are not kept (at most 10 per signature, --keep-at-most 2)";
-    assert!(output.out.contains(expected), "{}", output.out);
+    output.prints_out(expected);
     // Whichever limit applies, the trials with files and those reported as not kept add up to all the failures.
     dir.scenario("bad", "loses/2 doubles/3", "seeds = \"0..100\"");
     for (out, flags, kept) in [("a", "--seeds 0..100", 20), ("b", "", 20), ("c", "--keep-at-most 3", 4)] {
@@ -273,7 +242,7 @@ fn the_profile_for_ci_speaks_to_github(dir: &TestDir) {
         .env("GITHUB_STEP_SUMMARY", dir.0.join("page.md"));
     let output = CommandOutput::by(&mut command).ended(1);
     let annotation = "::error file=scenarios/bad.toml,line=1,title=bad::violation: lost-write: the only copy died";
-    assert!(output.out.contains(annotation), "{}", output.out);
+    output.prints_out(annotation);
     for file in [
         "page.md",
         "trial-runs/ci/junit.xml",
@@ -286,7 +255,7 @@ fn the_profile_for_ci_speaks_to_github(dir: &TestDir) {
     let mut command = dir.command("run scenarios --profile ci");
     command.env_remove("GITHUB_ACTIONS").env_remove("GITHUB_STEP_SUMMARY");
     let output = CommandOutput::by(&mut command).ended(1);
-    assert!(!output.out.contains("::error"), "{}", output.out);
+    output.out.assert_lacks("::error");
 }
 
 fn completions_and_the_manual_are_there(dir: &TestDir) {
@@ -295,11 +264,8 @@ fn completions_and_the_manual_are_there(dir: &TestDir) {
         assert!(output.out.contains("shard") && output.out.contains("trial"), "{shell}");
     }
     let output = dir.trial("man").ended(0);
-    assert!(
-        output.out.contains(".TH trial 1") && output.out.contains("verify\\-every"),
-        "{}",
-        output.out
-    );
+    output.prints_out(".TH trial 1");
+    output.prints_out("verify\\-every");
 }
 
 /// Runs each step of the example workflow that calls `trial`, with a shorter time and fewer seeds.

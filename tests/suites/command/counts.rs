@@ -1,6 +1,7 @@
 //! The counts of records in each output, in baselines and in grids.
 
 use serde_json::Value;
+use tests::text::AssertText as _;
 
 use crate::Test;
 use crate::test_dir::TestDir;
@@ -55,12 +56,8 @@ fn every_output_shows_the_same_loss(dir: &TestDir) {
     for file in ["summary.md", "index.html", "a/0/report.html"] {
         assert!(dir.text(&format!("out/{file}")).contains(&sentence), "{file}");
     }
-    let stored = |file| serde_json::from_str::<Value>(&dir.text(file)).unwrap();
-    assert_eq!(
-        stored("out/summary.json")["scenarios"][0]["row"]["record_counts"],
-        trial["record_counts"]
-    );
-    assert_eq!(lost(&stored("out/a/0/record.json")), lost(trial));
+    assert_eq!(dir.first_row("out")["record_counts"], trial["record_counts"]);
+    assert_eq!(lost(&dir.json("out/a/0/record.json")), lost(trial));
     dir.real(&format!("run a.toml --seed 0 {ACKS_1} --verbose --no-keep"))
         .prints("false-ack-offset");
     let grid = dir.real("run a.toml --seed 0 --vary producers.shop.config.acks=all,1 --no-plots");
@@ -77,11 +74,10 @@ fn a_loss_that_appears_or_grows_fails_the_baseline(dir: &TestDir) {
         ))
         .ended(1);
     let total: u64 = lossy.json().iter().map(lost).sum();
-    assert!(
-        dir.text("lossy/baseline.md")
-            .contains(&format!("| **lost in orders** | **0** | **{total}** |"))
-    );
-    assert!(dir.text("lossy/index.html").contains("<strong>lost in orders</strong>"));
+    dir.text("lossy/baseline.md")
+        .assert_contains(&format!("| **lost in orders** | **0** | **{total}** |"));
+    dir.text("lossy/index.html")
+        .assert_contains("<strong>lost in orders</strong>");
 
     let again = format!("run a.toml --seeds 7..13 {ACKS_1} --baseline lossy");
     dir.real(&again).ended(0).prints("lost in orders");
@@ -106,7 +102,7 @@ fn a_rare_loss_in_other_seeds_of_the_same_scenario_is_noise(dir: &TestDir) {
     dir.real("run a.toml --seeds 0..5 --out main").ended(0);
     for (seeds, exit) in [("5..10", 0), ("4..9", 1)] {
         dir.real(&format!("run a.toml --seeds {seeds} --out new")).ended(0);
-        let mut summary: Value = serde_json::from_str(&dir.text("new/summary.json")).unwrap();
+        let mut summary = dir.json("new/summary.json");
         let row = &mut summary["scenarios"][0]["row"];
         row["record_counts"]["topics"]["orders"]["lost"] = 1.into();
         row["figures"][0]["anomalies"]["lost"]["orders"] = 1.into();
@@ -128,12 +124,10 @@ fn fewer_retries_are_not_worse_than_the_baseline(dir: &TestDir) {
 
 fn a_higher_abort_rate_is_worse_than_the_baseline(dir: &TestDir) {
     let aborting = "rate = 10, config.transactional.id = 'shop', transactions = { duration = '1s', abort_rate = 0.1 }";
-    dir.write(
-        "a.toml",
-        &WORKER
-            .replace("rate = 10", aborting)
-            .replace("brokers = 1", "brokers = 3"),
-    );
+    let scenario = WORKER
+        .replace("rate = 10", aborting)
+        .replace("brokers = 1", "brokers = 3");
+    dir.write("a.toml", &scenario);
     dir.real("run a.toml --seeds 0..5 --out main").ended(0);
     let output = dir.real("run a.toml --seeds 0..5 --baseline main --set producers.shop.transactions.abort_rate=0.4");
     let is_worse = |line: &str| line.contains("aborted in orders") && line.ends_with(" worse");
@@ -147,14 +141,9 @@ fn a_grid_without_bounds_keeps_none_and_marks_an_overloaded_group(dir: &TestDir)
     let output = dir.real(grid).ended(0);
     output.prints("2 settings, with no bounds to keep");
     let markdown = dir.text("out/summary.md");
-    assert!(
-        !markdown.contains("kept") && markdown.contains("| 20ms | nothing lost |"),
-        "{markdown}"
-    );
-    assert!(
-        markdown.contains("| 150ms | nothing lost; billing cannot keep up |"),
-        "{markdown}"
-    );
+    markdown.assert_lacks("kept");
+    markdown.assert_contains("| 20ms | nothing lost |");
+    markdown.assert_contains("| 150ms | nothing lost; billing cannot keep up |");
     dir.write("a.toml", &format!("forbid = ['duplicate']\n{WORKER}"));
     dir.real(grid).ended(0).prints("2 of 2 settings kept all bounds");
 }
@@ -170,7 +159,7 @@ fn a_long_trial_has_a_close_up_of_its_fault(dir: &TestDir) {
     dir.write("long.toml", scenario);
     let output = dir.real("run long.toml --seed 0 --keep --out out").ended(0);
     output.prints("nothing lost; recovered in 30");
-    let record: Value = serde_json::from_str(&dir.text("out/long/0/record.json")).expect("a record");
+    let record = dir.json("out/long/0/record.json");
     let close_up = &record["close_ups"][0];
     let number = |value: &Value| value.as_f64().expect("a number");
     let (from, width) = (number(&close_up["from"]), number(&close_up["bucket_seconds"]));

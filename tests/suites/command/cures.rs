@@ -115,8 +115,7 @@ fn a_drill_names_and_plans_the_topics_beyond_the_sample(dir: &TestDir) {
     let results = dir
         .real("drill a.toml --only broker-crash --out a --json")
         .ended(1)
-        .json()
-        .remove(0);
+        .first_json();
     let weak = BTreeSet::from_iter((0..120).step_by(2).map(|number| format!("t{number:03}")));
     let harmed = cells(&results).filter(|cell| cell["harms"].is_array() && cell["subject"]["topic"].is_string());
     let name = |value: &Value| value["topic"].as_str().unwrap().to_owned();
@@ -139,7 +138,7 @@ fn the_offsets_topic_is_cured_by_a_reassignment_under_load(dir: &TestDir) {
                 --set topics.0.config.min.insync.replicas=2 --set cluster.config.offsets.topic.num.partitions=3";
     let output = drill(dir, &format!("{weak} --only broker-crash --out out --json")).ended(1);
     assert!(unwrapped(&output.err).contains("Cure: reassign __consumer_offsets to 3 replicas, and only then"));
-    let results = output.json().remove(0);
+    let results = output.first_json();
     let folder = items(&results["rows"])
         .find_map(|row| row["cured_folder"].as_str())
         .unwrap();
@@ -153,11 +152,9 @@ fn a_cure_names_the_others_that_it_needs(dir: &TestDir) {
     let output = drill(dir, &format!("{weak} --only broker-crash")).ended(1);
     output.prints("[2] orders: acks=1. Cure: acks=all, enable.idempotence=true, with [1]");
 
-    dir.write(
-        "old.toml",
-        "cluster = { version = '3.9', dedicated_controllers = 3 }
-        topics = [{ name = 'clicks', config = { 'min.insync.replicas' = 1 } }, { name = 'orders', config = { 'min.insync.replicas' = 2 } }]",
-    );
+    let scenario = "cluster = { version = '3.9', dedicated_controllers = 3 }
+        topics = [{ name = 'clicks', config = { 'min.insync.replicas' = 1 } }, { name = 'orders', config = { 'min.insync.replicas' = 2 } }]";
+    dir.write("old.toml", scenario);
     let output = dir.real("drill old.toml --only lag-and-disk-loss").ended(0);
     output.prints("Cure: min.insync.replicas=2, with [2]");
 }
@@ -174,12 +171,10 @@ fn no_cure_breaks_a_compacted_topic(dir: &TestDir) {
 }
 
 fn an_unclean_election_explains_a_loss_in_a_degraded_restart(dir: &TestDir) {
-    dir.write(
-        "s.toml",
-        "cluster = { version = '4.4', brokers = 2, dedicated_controllers = 3 }
+    let scenario = "cluster = { version = '4.4', brokers = 2, dedicated_controllers = 3 }
         topics = [{ name = 'orders', replicas = [[1, 2]], config = { 'unclean.leader.election.enable' = true } }]
-        producers = [{ name = 'app', topic = 'orders', rate = 10 }]",
-    );
+        producers = [{ name = 'app', topic = 'orders', rate = 10 }]";
+    dir.write("s.toml", scenario);
     let mut losses = 0;
     for seed in 0..4 {
         let output = dir.real(&format!("drill s.toml --only degraded-restart --seed {seed}"));

@@ -52,7 +52,7 @@ const ISOLATED_LEADER: &str = r#"faults = [{ at = "20s", for = "25s", partition 
 fn run(dir: &TestDir, scenario: &str, flags: &str, exit: i32) -> Value {
     dir.write("shop.toml", scenario);
     let command = format!("run shop.toml --seed 0 --json --no-keep {flags}");
-    dir.real(command.trim_end()).ended(exit).json().remove(0)
+    dir.real(command.trim_end()).ended(exit).first_json()
 }
 
 fn number(value: &Value) -> f64 {
@@ -95,12 +95,8 @@ fn recovery_is_not_hidden_by_a_burst_nor_made_by_a_step(dir: &TestDir) {
             r#"["orders"] }"#,
             r#"["orders"], processing = "10ms", commit = "auto" }"#,
         );
-        let line = run(
-            dir,
-            &format!("{scenario}faults = [{{ at = '40s', for = '6s', {fault} }}]"),
-            "",
-            0,
-        );
+        let text = format!("{scenario}faults = [{{ at = '40s', for = '6s', {fault} }}]");
+        let line = run(dir, &text, "", 0);
         recovery(&line, "billing")
     };
     let outage = with("{ at = '28s', rate = 1000, for = '1s' }", "pause = 'client billing/1'");
@@ -206,12 +202,8 @@ fn a_bound_is_not_met_while_its_breach_is_open(dir: &TestDir) {
         "'processed_latency(billing).max', below = '30s'",
     ] {
         for (length, exit) in [("20s", 2), ("10s", 0)] {
-            run(
-                dir,
-                &format!("{SHOP}{}", more.replace("LENGTH", length).replace("BOUND", bound)),
-                "",
-                exit,
-            );
+            let text = format!("{SHOP}{}", more.replace("LENGTH", length).replace("BOUND", bound));
+            run(dir, &text, "", exit);
         }
     }
 }
@@ -240,12 +232,8 @@ fn throughput_leaves_out_aborted_records(dir: &TestDir) {
     let objective = "measures = [{ that = 'on_time(billing)', within = '2s', above = 100 }]";
     let scenario = SHOP.replace("rate = 10", producer) + objective;
     for isolation in ["read_uncommitted", "read_committed"] {
-        let line = run(
-            dir,
-            &scenario,
-            &format!("--set workers.billing.consumer.isolation.level={isolation}"),
-            0,
-        );
+        let flags = format!("--set workers.billing.consumer.isolation.level={isolation}");
+        let line = run(dir, &scenario, &flags, 0);
         assert!(
             (8.0..12.0).contains(&number(&line["figures"][0]["useful_throughput"])),
             "{line}"
@@ -269,12 +257,8 @@ fn a_deleted_record_that_a_reset_would_skip_has_both_causes(dir: &TestDir) {
     let scenario = SHOP.replace(r#"["orders"] }"#, r#"["orders"], start = "40s" }"#);
     let scenario = format!("{scenario}faults = [{{ at = '20s', delete_records = {{ topic = 'orders' }} }}]");
     let group = |reset: &str| {
-        let line = run(
-            dir,
-            &scenario,
-            &format!("--set workers.billing.consumer.auto.offset.reset={reset}"),
-            0,
-        );
+        let flags = format!("--set workers.billing.consumer.auto.offset.reset={reset}");
+        let line = run(dir, &scenario, &flags, 0);
         line["record_counts"]["groups"]["billing"].clone()
     };
     let (earliest, latest) = (group("earliest"), group("latest"));
@@ -294,7 +278,7 @@ fn records_are_exported_with_their_text_as_text(dir: &TestDir) {
     let output = dir.real(&format!(
         "replay shop.toml --seed 0 {ACKS_1} --records records.csv --json"
     ));
-    let line = output.ended(0).json().remove(0);
+    let line = output.ended(0).first_json();
     let text = dir.text("records.csv");
     let rows = Vec::from_iter(text.lines().skip(1));
     assert!(
@@ -333,12 +317,8 @@ fn recovery_needs_load_and_ignores_warm_up(dir: &TestDir) {
         measures = [{ that = 'recovery(billing)', below = '20s' }]";
     let scenario = format!("{SHOP}{more}");
     assert!(recovery(&run(dir, &scenario, "--set warm_up=40s", 0), "billing") >= 15.0);
-    run(
-        dir,
-        &scenario.replace("rate = 10", "rate = 10, schedule = [{ at = '30s', rate = 0 }]"),
-        "",
-        2,
-    );
+    let text = scenario.replace("rate = 10", "rate = 10, schedule = [{ at = '30s', rate = 0 }]");
+    run(dir, &text, "", 2);
 }
 
 fn a_later_stage_meets_no_bound_without_the_records_of_the_earlier_one(dir: &TestDir) {
@@ -414,12 +394,8 @@ fn recovery_sees_an_outage_at_a_low_rate(dir: &TestDir) {
         "rate = 10",
         "rate = 10, schedule = [{ at = '19s', rate = 0, for = '20s' }]",
     );
-    let line = run(
-        dir,
-        &(quiet + "faults = [{ at = '20s', restart = 'client billing/1' }]"),
-        "",
-        0,
-    );
+    let text = quiet + "faults = [{ at = '20s', restart = 'client billing/1' }]";
+    let line = run(dir, &text, "", 0);
     assert!(recovery(&line, "billing") > 40.0, "{line}");
 
     let program =
@@ -431,36 +407,25 @@ fn recovery_sees_an_outage_at_a_low_rate(dir: &TestDir) {
 }
 
 fn a_burst_during_a_fault_is_not_blamed_on_it(dir: &TestDir) {
-    let scenario = SHOP.replace(
-        "rate = 10",
-        "rate = 10, schedule = [{ at = '35s', rate = 500, for = '1s' }]",
-    );
-    let scenario = scenario.replace(r#"["orders"] }"#, r#"["orders"], processing = "10ms" }"#);
-    let with = |fault: &str, exit| {
-        let more = format!(
-            "faults = [{{ at = '20s', for = '25s', {fault} }}]\nmeasures = [{{ that = 'recovery(billing)', below = '5s' }}]"
-        );
-        run(dir, &(scenario.clone() + &more), "", exit)
-    };
-    let harmless = with("stop = 'a follower of orders/0'", 2);
-    assert_eq!(harmless["figures"][0]["recoveries"][0]["unfinished"], "load_rose");
-    with("pause = 'client billing/1'", 1);
+    assert_burst_is_not_blamed(dir, "at = '35s', rate = 500", "10ms", "20s", "load_rose");
 }
 
 fn a_backlog_before_a_fault_is_not_blamed_on_it(dir: &TestDir) {
-    let scenario = SHOP.replace(
-        "rate = 10",
-        "rate = 10, schedule = [{ at = '20s', rate = 300, for = '1s' }]",
-    );
-    let scenario = scenario.replace(r#"["orders"] }"#, r#"["orders"], processing = "50ms" }"#);
+    assert_burst_is_not_blamed(dir, "at = '20s', rate = 300", "50ms", "32s", "already_late");
+}
+
+/// Asserts that a harmless fault near a burst leaves recovery unfinished for `reason`, and that a harmful one fails.
+fn assert_burst_is_not_blamed(dir: &TestDir, burst: &str, processing: &str, fault_at: &str, reason: &str) {
+    let rate = format!("rate = 10, schedule = [{{ {burst}, for = '1s' }}]");
+    let workers = format!(r#"["orders"], processing = "{processing}" }}"#);
+    let scenario = SHOP.replace("rate = 10", &rate).replace(r#"["orders"] }"#, &workers);
     let with = |fault: &str, exit| {
-        let more = format!(
-            "faults = [{{ at = '32s', for = '25s', {fault} }}]\nmeasures = [{{ that = 'recovery(billing)', below = '5s' }}]"
-        );
-        run(dir, &(scenario.clone() + &more), "", exit)
+        let faults = format!("faults = [{{ at = '{fault_at}', for = '25s', {fault} }}]");
+        let measures = "measures = [{ that = 'recovery(billing)', below = '5s' }]";
+        run(dir, &format!("{scenario}{faults}\n{measures}"), "", exit)
     };
     let harmless = with("stop = 'a follower of orders/0'", 2);
-    assert_eq!(harmless["figures"][0]["recoveries"][0]["unfinished"], "already_late");
+    assert_eq!(harmless["figures"][0]["recoveries"][0]["unfinished"], reason);
     with("pause = 'client billing/1'", 1);
 }
 
@@ -471,12 +436,8 @@ fn an_abort_that_a_worker_chooses_is_no_outage(dir: &TestDir) {
         .replace("60s", "150s")
         .replace(r#"["orders"] }"#, &program.replace("ABORTS", aborts));
     let with = |fault: &str| {
-        let line = run(
-            dir,
-            &format!("{scenario}faults = [{{ at = '60s', for = '60s', {fault} }}]"),
-            "",
-            0,
-        );
+        let text = format!("{scenario}faults = [{{ at = '60s', for = '60s', {fault} }}]");
+        let line = run(dir, &text, "", 0);
         assert!(
             number(&line["record_counts"]["topics"]["invoices"]["aborted"]) > 0.0,
             "{line}"

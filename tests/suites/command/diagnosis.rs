@@ -42,7 +42,7 @@ fn a_shrunk_file_says_how_its_replay_compares(dir: &TestDir) {
     dir.write("big.toml", DUPLICATES);
     let output = dir.real("shrink big.toml --seed 0 --to small.toml --out out").ended(1);
     assert_eq!(output.last_line(), "trial replay small.toml");
-    let small = fs::read_to_string(dir.0.join("small.toml")).expect("it was written");
+    let small = dir.text("small.toml");
     assert_eq!(small.matches("[[faults]]").count(), 1, "{small}");
     assert!(!small.contains("audit") && !small.contains("3217"), "{small}");
     for file in [
@@ -85,17 +85,14 @@ fn a_shrunk_file_says_how_its_replay_compares(dir: &TestDir) {
 fn shrink_refuses_what_would_lose_a_file(dir: &TestDir) {
     dir.write("big.toml", DUPLICATES);
     let output = dir.real("shrink big.toml --seed 0 --to big.toml").ended(64);
-    assert!(output.err.contains("big.toml is the file to shrink"), "{}", output.err);
-    assert_eq!(
-        fs::read_to_string(dir.0.join("big.toml")).expect("is there"),
-        DUPLICATES
-    );
-    assert!(dir.real("shrink big.toml").ended(64).err.contains("no seed was given"));
+    output.prints_err("big.toml is the file to shrink");
+    assert_eq!(dir.text("big.toml"), DUPLICATES);
+    dir.real("shrink big.toml").ended(64).prints_err("no seed was given");
 
     dir.write("calm.toml", "duration = \"1s\"");
     for subcommand in ["shrink --to none.toml", "why"] {
         let output = dir.real(&format!("{subcommand} calm.toml --seed 0")).ended(0);
-        assert!(output.out.contains("\npass\n"), "{}", output.out);
+        output.prints_out("\npass\n");
     }
     assert!(!dir.0.join("none.toml").exists());
 }

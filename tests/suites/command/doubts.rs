@@ -1,6 +1,8 @@
 //! Any doubt that Trial has about a requirement must show in that requirement's status. Each doubt has a case that must
 //! not pass, and a similar case that must.
 
+use tests::text::AssertText as _;
+
 use crate::Test;
 use crate::test_dir::{CommandOutput, TestDir};
 
@@ -105,10 +107,8 @@ fn operations_retry_topics_and_partitioners_can_break_a_promise(dir: &TestDir) {
             Some("a single replica"),
         ),
     ] {
-        dir.write(
-            "a.toml",
-            &format!("forbid = ['lost']\nfaults = [{{ at = '12s', {fault} }}]\n{scenario}"),
-        );
+        let text = format!("forbid = ['lost']\nfaults = [{{ at = '12s', {fault} }}]\n{scenario}");
+        dir.write("a.toml", &text);
         let output = run(dir, "").ended(if doubt.is_some() { 2 } else { 0 });
         output.prints(doubt.unwrap_or("passed"));
     }
@@ -173,10 +173,8 @@ fn a_file_accepts_a_doubt_but_no_miss(dir: &TestDir) {
         .chain(output.err.lines())
         .find(|line| line.contains("hint: to accept"));
     let entry = hint.and_then(|hint| hint.split('`').nth(1)).expect("a hint");
-    dir.write(
-        "a.toml",
-        &format!("{}\n{}", entry.replace('…', "clicks"), dir.text("a.toml")),
-    );
+    let scenario = format!("{}\n{}", entry.replace('…', "clicks"), dir.text("a.toml"));
+    dir.write("a.toml", &scenario);
 
     let output = dir.real("run a.toml --seed 0 --set faults=[] --json").ended(0);
     assert_eq!(
@@ -208,10 +206,8 @@ fn a_bound_is_not_checked_while_a_backlog_grows(dir: &TestDir) {
     run(dir, slight).ended(2).prints("its lag keeps growing");
 
     // A measure with an explicit `until` does not depend on what happens later.
-    dir.write(
-        "a.toml",
-        &format!("measures = [{{ that = 'lag(ledger)', until = '20s', below = 500 }}]\n{PAYMENTS}"),
-    );
+    let scenario = format!("measures = [{{ that = 'lag(ledger)', until = '20s', below = 500 }}]\n{PAYMENTS}");
+    dir.write("a.toml", &scenario);
     run(dir, "workers.ledger.processing=600ms").ended(0);
 }
 
@@ -238,31 +234,24 @@ fn dropping_records_meets_no_bound(dir: &TestDir) {
     run(dir, &format!("{retry} workers.ledger.attempts=0")).ended(1);
     let output = run(dir, "").ended(2);
     output.prints("skipped, which could have broken the bound");
-    assert!(
-        output
-            .last_line()
-            .starts_with("inconclusive; 2 requirements not checked")
-    );
+    output
+        .last_line()
+        .assert_starts_with("inconclusive; 2 requirements not checked");
 
     let dead_letters = format!("{retry} workers.ledger.attempts=2 workers.ledger.dead_letter_topic=dead");
     run(dir, &dead_letters)
         .ended(2)
         .prints("dead-lettered, which could have broken the bound");
     // Poison records are dead-lettered by design, not because of a fault.
-    run(
-        dir,
-        &format!("{dead_letters} faults=[] workers.ledger.poison=0.1 measures.0.from=12s"),
-    )
-    .ended(0);
+    let settings = format!("{dead_letters} faults=[] workers.ledger.poison=0.1 measures.0.from=12s");
+    run(dir, &settings).ended(0);
 }
 
 fn a_fault_must_touch_work(dir: &TestDir) {
     let scenario = PAYMENTS.replace("count = 2,", "count = 3,") + "cluster.brokers = 5";
     let ends = |fault: &str, settings: &str| {
-        dir.write(
-            "a.toml",
-            &format!("faults = [{{ at = '15s', for = '3s', {fault} }}]\n{scenario}"),
-        );
+        let text = format!("faults = [{{ at = '15s', for = '3s', {fault} }}]\n{scenario}");
+        dir.write("a.toml", &text);
         run(dir, settings)
     };
     // Only two of the three members have a partition.
@@ -285,10 +274,8 @@ fn a_fault_must_touch_work(dir: &TestDir) {
 }
 
 fn order_needs_a_key_that_occurs_twice(dir: &TestDir) {
-    dir.write(
-        "a.toml",
-        &format!("forbid = ['out-of-order']\n{}", PAYMENTS.replace("30s", "14s")),
-    );
+    let scenario = format!("forbid = ['out-of-order']\n{}", PAYMENTS.replace("30s", "14s"));
+    dir.write("a.toml", &scenario);
     run(dir, "").ended(0);
     run(dir, "producers.api.keys.count=10000000")
         .ended(2)
@@ -302,10 +289,8 @@ fn a_library_caveat_needs_a_transaction_with_an_error(dir: &TestDir) {
     let library = "producers.api.config.trial.client=librdkafka producers.api.config.transactional.id=api";
     run(dir, library).ended(0);
     // The transaction times out while its partition has no leader.
-    let output = run(
-        dir,
-        &format!("{library} producers.api.config.transaction.timeout.ms=3000"),
-    );
+    let settings = format!("{library} producers.api.config.transaction.timeout.ms=3000");
+    let output = run(dir, &settings);
     output
         .ended(2)
         .prints("handles the errors of transactions in its own way");
@@ -314,10 +299,8 @@ fn a_library_caveat_needs_a_transaction_with_an_error(dir: &TestDir) {
 fn a_difference_from_kafka_leaves_a_limit_not_checked(dir: &TestDir) {
     let faults = "faults = [{ at = '12s', for = '2s', kill = 'leader of payments/0' }, \
         { at = '18s', for = '2s', stop = 'client ledger/1' }]";
-    dir.write(
-        "a.toml",
-        &format!("at_most = {{ repeated = 20 }}\n{faults}\n{PAYMENTS}"),
-    );
+    let scenario = format!("at_most = {{ repeated = 20 }}\n{faults}\n{PAYMENTS}");
+    dir.write("a.toml", &scenario);
     run(dir, "").ended(0);
     run(dir, "workers.ledger.commit=auto")
         .ended(2)
@@ -372,15 +355,13 @@ fn the_nemesis_leaves_time_to_recover(dir: &TestDir) {
 }
 
 fn a_shard_leaves_idle_requirements_to_the_merge(dir: &TestDir) {
-    dir.write(
-        "a.toml",
-        "duration = '5s'\nforbid = ['lost']\ntopics = [{ name = 'orders' }]",
-    );
+    let scenario = "duration = '5s'\nforbid = ['lost']\ntopics = [{ name = 'orders' }]";
+    dir.write("a.toml", scenario);
     for shard in [1, 2] {
         let output = dir
             .real(&format!("run a.toml --seeds 0..2 --shard {shard}/2 --out {shard}"))
             .ended(0);
-        assert!(!output.out.contains("not checked"), "{}", output.out);
+        output.out.assert_lacks("not checked");
         assert!(
             output
                 .last_line()

@@ -43,7 +43,7 @@ fn drill(dir: &TestDir, scenario: &str, arguments: &str) -> CommandOutput {
 /// The harm to a topic or group in each row of the last drill.
 fn harms(dir: &TestDir, name: &str) -> Vec<String> {
     let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
-    let results: Value = serde_json::from_str(&dir.text("out/drill.json")).unwrap();
+    let results = dir.json("out/drill.json");
     let mut found = Vec::new();
     for cell in items(&results["rows"]).iter().flat_map(|row| items(&row["cells"])) {
         if cell["subject"]["topic"] == name || cell["subject"]["group"] == name {

@@ -51,7 +51,7 @@ fn a_recording_that_cannot_be_repeated_gets_no_other_verdict(dir: &TestDir) {
     for added in ["[[topics]]\nname = 'more'\nreplication_factor = 1", "unknown = 1"] {
         unpack(dir, "recording-0.6.0");
         dir.write("old/scenario.toml", &(dir.text("old/scenario.toml") + added));
-        let stored = reports::record::load(&dir.0.join("old/record.json")).unwrap();
+        let stored = dir.record("old/record.json");
         for flags in ["--out new", "--trace", "--until 5", "--allow command-failed"] {
             let output = dir.real(&format!("replay old --json {flags}")).ended(3);
             let line = &output.prints("this build cannot repeat").json()[0];
@@ -88,10 +88,8 @@ fn an_earlier_finding_that_still_fails_counts(dir: &TestDir) {
 fn an_earlier_finding_that_no_longer_fails_is_kept(dir: &TestDir) {
     unpack(dir, "hunt-0.6.0");
     // Removing the quirk makes the finding look like that of a bug that has since been fixed.
-    dir.write(
-        "old/hunt.json",
-        &dir.text("old/hunt.json").replace(r#"\"ack-before-isr\""#, ""),
-    );
+    let text = dir.text("old/hunt.json").replace(r#"\"ack-before-isr\""#, "");
+    dir.write("old/hunt.json", &text);
     let stored = Corpus::load(&dir.0.join("old")).unwrap().scenarios["small"]
         .findings
         .clone();

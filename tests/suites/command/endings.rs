@@ -4,6 +4,8 @@ use std::fs;
 use std::io::Read;
 use std::process::Stdio;
 
+use tests::text::AssertText as _;
+
 use crate::Test;
 use crate::test_dir::{CommandOutput, TestDir};
 
@@ -68,14 +70,8 @@ fn exit_codes(dir: &TestDir) {
 fn a_panic_is_an_internal_error_with_its_seed(dir: &TestDir) {
     dir.scenario("broken", "panics/3", "seeds = \"1..8\"");
     let output = dir.trial("run scenarios").ended(70);
-    assert!(
-        output
-            .out
-            .contains("internal error at tests/suites/command/stand_in.rs:"),
-        "{}",
-        output.out
-    );
-    assert!(output.out.contains("seed 3 broke it"), "{}", output.out);
+    output.prints_out("internal error at tests/suites/command/stand_in.rs:");
+    output.prints_out("seed 3 broke it");
     assert!(
         output.out.contains("2 of 7 trials"),
         "the other seeds are run: {}",
@@ -115,11 +111,7 @@ fn a_place_that_takes_no_files_is_reported_before_the_first_trial(dir: &TestDir)
     }
     dir.write("trial-runs", "a file");
     let output = dir.trial("run scenarios").ended(64);
-    assert!(
-        output.err.starts_with("error: failed to write to trial-runs: "),
-        "{}",
-        output.err
-    );
+    output.err.assert_starts_with("error: failed to write to trial-runs: ");
 }
 
 fn a_reader_that_is_gone_is_no_error_but_a_full_disk_is(dir: &TestDir) {
@@ -138,45 +130,33 @@ fn a_reader_that_is_gone_is_no_error_but_a_full_disk_is(dir: &TestDir) {
         .read_exact(&mut first)
         .expect("some bytes");
     let output = CommandOutput::of(child.wait_with_output().expect("ends")).ended(0);
-    assert!(!output.err.contains("panicked"), "{}", output.err);
+    output.err.assert_lacks("panicked");
     if let Ok(full) = fs::OpenOptions::new().write(true).open("/dev/full") {
         let output = CommandOutput::by(dir.command("list").stdout(full)).ended(70);
-        assert!(
-            output.err.contains("standard output cannot be written"),
-            "{}",
-            output.err
-        );
+        output.prints_err("standard output cannot be written");
     }
     // If the results cannot be written, both that error and the verdict are reported.
     dir.write("taken/a", "a file");
     let output = dir.trial("run scenarios --seed 1 --out taken").ended(70);
-    assert!(
-        output.err.contains("error: failed to write to taken/a"),
-        "{}",
-        output.err
-    );
-    assert!(output.out.contains("1 pass"), "{}", output.out);
+    output.prints_err("error: failed to write to taken/a");
+    output.prints_out("1 pass");
 }
 
 fn a_run_warns_of_a_limit_that_it_will_hit(dir: &TestDir) {
-    dir.write(
-        "large.toml",
-        "duration = '10s'
+    let scenario = "duration = '10s'
 topics = [{ name = 'orders' }]
-producers = [{ name = 'shop', topic = 'orders', rate = 20, record_size = 20000 }]",
-    );
+producers = [{ name = 'shop', topic = 'orders', rate = 20, record_size = 20000 }]";
+    dir.write("large.toml", scenario);
     let output = dir.real("run large.toml --seed 0 --set limits.memory=1MiB").ended(2);
-    assert!(
-        output.err.starts_with("warning: large: logs and history grow to"),
-        "{}",
-        output.err
-    );
-    assert!(output.out.contains("more than 1 MiB of logs"), "{}", output.out);
+    output
+        .err
+        .assert_starts_with("warning: large: logs and history grow to");
+    output.prints_out("more than 1 MiB of logs");
     // The 4 MB of records count once, although three replicas have them.
     let output = dir
         .real("run large.toml --seed 0 --no-keep --set limits.memory=6MB")
         .ended(0);
-    assert!(!output.err.contains("warning"), "{}", output.err);
+    output.err.assert_lacks("warning");
 }
 
 fn commits_that_fill_the_memory_are_named(dir: &TestDir) {
@@ -190,21 +170,19 @@ fn commits_that_fill_the_memory_are_named(dir: &TestDir) {
     dir.write("wide.toml", wide);
     let output = dir.real("run wide.toml --seed 0 --no-keep").ended(2);
     output.prints("of logs and history (workers commit all their partitions");
-    assert!(output.err.contains("set `commit = \"auto\"`"), "{}", output.err);
+    output.prints_err("set `commit = \"auto\"`");
     let cured = dir
         .real("run wide.toml --seed 0 --no-keep --set workers.billing.commit=auto")
         .ended(0);
-    assert!(!cured.err.contains("limits.memory"), "{}", cured.err);
+    cured.err.assert_lacks("limits.memory");
 }
 
 fn too_many_listed_partitions_are_refused(dir: &TestDir) {
     let replicas = "[1],".repeat(10_001);
-    dir.write(
-        "s.toml",
-        &format!("topics = [{{ name = \"t\", replicas = [{replicas}] }}]\n"),
-    );
+    let scenario = format!("topics = [{{ name = \"t\", replicas = [{replicas}] }}]\n");
+    dir.write("s.toml", &scenario);
     let output = dir.real("run s.toml").ended(64);
-    assert!(output.err.contains("more than 10,000 partitions"));
+    output.prints_err("more than 10,000 partitions");
     for (partitions, code) in [(10_000, 0), (10_001, 64)] {
         let cluster = format!("cluster.config = {{ \"offsets.topic.num.partitions\" = {partitions} }}");
         dir.write("s.toml", &format!("{cluster}\ntopics = [{{ name = \"t\" }}]\n"));

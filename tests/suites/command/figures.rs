@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use reports::figures::Figures;
 use reports::latency::Span;
 use serde_json::Value;
+use tests::text::AssertText as _;
 
 use crate::Test;
 use crate::test_dir::TestDir;
@@ -54,8 +55,7 @@ fn run_with(dir: &TestDir, scenario: &str, flags: &str, exit: i32) -> Value {
     dir.write("shop.toml", scenario);
     dir.real(format!("run shop.toml --seed 0 --json --no-keep {flags}").trim_end())
         .ended(exit)
-        .json()
-        .remove(0)
+        .first_json()
 }
 
 fn figures(line: &Value) -> Figures {
@@ -69,7 +69,7 @@ fn measure(line: &Value, index: usize) -> f64 {
 fn figures_are_in_every_output_and_the_same_for_kept_trials(dir: &TestDir) {
     let line = run(dir, &format!("{SHOP}{PAUSE}"), 0);
     let output = dir.real("run shop.toml --seed 0 --keep --out out").ended(0);
-    let record = reports::record::load(&dir.0.join("out/shop/0/record.json")).expect("a record");
+    let record = dir.record("out/shop/0/record.json");
     assert_eq!(record.details.figures.trials(), [figures(&line)]);
     let peak = figures(&line).peak_lag.expect("a lag");
     assert!((90..160).contains(&peak), "{line}");
@@ -80,7 +80,7 @@ fn figures_are_in_every_output_and_the_same_for_kept_trials(dir: &TestDir) {
     let headline = format!("/s · peak lag {peak} · recovery ");
     output.prints(&headline);
     assert!(dir.text("out/index.html").contains(&headline));
-    assert!(dir.text("out/summary.md").contains(&format!("/s | {peak} | ")));
+    dir.text("out/summary.md").assert_contains(&format!("/s | {peak} | "));
 }
 
 fn figures_leave_out_start_up_but_not_overload(dir: &TestDir) {
@@ -247,7 +247,7 @@ fn figures_of_throughput_leave_out_aborted_work(dir: &TestDir) {
         transactions.abort_rate = RATE"#;
     for (rate, expected) in [("0.0", 7.0..13.0), ("1.0", 0.0..0.1)] {
         dir.write("shop.toml", &scenario.replace("RATE", rate));
-        let line = dir.real("run shop.toml --seed 0 --json --no-keep").json().remove(0);
+        let line = dir.real("run shop.toml --seed 0 --json --no-keep").first_json();
         assert!(
             expected.contains(&figures(&line).useful_throughput.expect("a rate")),
             "{line}"
@@ -335,7 +335,7 @@ fn figures_of_throughput_count_useful_work(dir: &TestDir) {
 
     dir.write("shop.toml", &format!("{SHOP}{PAUSE}"));
     dir.real("run shop.toml --seed 0 --keep --out out").ended(0);
-    let record = reports::record::load(&dir.0.join("out/shop/0/record.json")).expect("a record");
+    let record = dir.record("out/shop/0/record.json");
     assert_eq!(record.useful_throughput()[31..41], [0.0; 10]);
     assert!(record.throughput.committed[31..41].iter().all(|rate| *rate > 0.0));
 }
@@ -376,11 +376,8 @@ fn figures_are_exported_and_skipped_plots_drawn(dir: &TestDir) {
     dir.real("run a\"b.toml --seed 0 --keep --out out").ended(0);
     dir.real("report out --openmetrics metrics.txt").ended(0);
     let text = dir.text("metrics.txt");
-    assert!(text.ends_with("\n# EOF\n"));
-    assert!(
-        text.contains(r#"trial_offline_partitions{scenario="a\"b",seed="0",topic="orders"} 0 10"#),
-        "{text}"
-    );
+    text.assert_ends_with("\n# EOF\n");
+    text.assert_contains(r#"trial_offline_partitions{scenario="a\"b",seed="0",topic="orders"} 0 10"#);
     let mut samples = BTreeSet::new();
     for line in text.lines().filter(|line| !line.starts_with('#')) {
         let fields: Vec<&str> = line.rsplitn(3, ' ').collect();

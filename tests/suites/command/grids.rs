@@ -1,5 +1,7 @@
 //! `--set` and `run --vary`.
 
+use tests::text::AssertText as _;
+
 use crate::Test;
 use crate::test_dir::TestDir;
 
@@ -67,13 +69,11 @@ fn a_grid_marks_what_keeps_the_bounds_and_each_cell_replays(dir: &TestDir) {
         "| 200 | 1 | no, 0 of 2 |",
         "| 200 | 2 | no, 0 of 2 |",
     ] {
-        assert!(markdown.contains(row), "{markdown}");
+        markdown.assert_contains(row);
     }
-    assert!(
-        dir.text("out/grid-shop.svg")
-            .contains("shop: 2 of 4 settings kept all bounds")
-    );
-    assert!(dir.text("out/index.html").contains("alt=\"Grid: shop\""));
+    dir.text("out/grid-shop.svg")
+        .assert_contains("shop: 2 of 4 settings kept all bounds");
+    dir.text("out/index.html").assert_contains("alt=\"Grid: shop\"");
 
     let replays = table(&output.err)
         .lines()
@@ -95,7 +95,7 @@ fn the_shards_of_a_grid_merge_into_the_same_table(dir: &TestDir) {
     }
     let merged = dir.real("merge part1 part2 --out out").ended(1);
     assert_eq!(table(&merged.out), table(&unsharded.out));
-    assert!(dir.text("out/grid-shop.svg").contains("yes, 2 of 2"));
+    dir.text("out/grid-shop.svg").assert_contains("yes, 2 of 2");
 }
 
 fn table(output: &str) -> &str {

@@ -1,7 +1,6 @@
 //! `trial hunt`, with the real simulator.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -42,12 +41,8 @@ fn digests(output: &CommandOutput) -> BTreeSet<String> {
     digests
 }
 
-fn read(dir: &TestDir, file: &str) -> Value {
-    serde_json::from_slice(&fs::read(dir.0.join(file)).expect("the file")).expect("JSON")
-}
-
 fn trials_in(dir: &TestDir, folder: &str) -> Value {
-    read(dir, &format!("{folder}/summary.json"))["scenarios"][0]["row"]["trials"].clone()
+    dir.first_row(folder)["trials"].clone()
 }
 
 fn a_finding_is_a_shrunk_file_that_replays(dir: &TestDir) {
@@ -57,7 +52,7 @@ fn a_finding_is_a_shrunk_file_that_replays(dir: &TestDir) {
     let found = output.json().pop().expect("a trial");
     let replay = output.err.lines().last().and_then(|line| line.strip_prefix("trial "));
     let replay = replay.expect("the last line is a command");
-    let replayed = || dir.real(&format!("{replay} --json")).ended(1).json().remove(0);
+    let replayed = || dir.real(&format!("{replay} --json")).ended(1).first_json();
     assert_eq!(replayed()["digest"], found["digest"]);
 
     // Resuming the hunt shrinks the findings that are not shrunk yet.
@@ -124,8 +119,8 @@ fn mutated_cases_are_ordinary_files_within_the_limits_of_their_nemesis(_: &TestD
 
 fn a_hunt_resumes_without_repeating_trials(dir: &TestDir) {
     let first = hunt(dir, "--trials 10 --json --out h --set self_test=true").ended(0);
-    assert!(first.err.contains("never reached:\n"), "{}", first.err);
-    assert!(first.err.contains("  a member left\n"), "{}", first.err);
+    first.prints_err("never reached:\n");
+    first.prints_err("  a member left\n");
     assert!(!first.err.contains("  a process was killed\n"), "{}", first.err);
     let second = hunt(dir, "--trials 8 --json --out h --set self_test=true").ended(0);
     assert!(digests(&first).is_disjoint(&digests(&second)));
@@ -142,7 +137,7 @@ fn a_hunt_resumes_without_repeating_trials(dir: &TestDir) {
 fn a_users_hunt_prints_no_coverage_and_needs_faults(dir: &TestDir) {
     let output = hunt(dir, "--trials 2 --out h").ended(0);
     assert!(!output.out.contains("reached"), "{}", output.out);
-    assert!(read(dir, "h/hunt.json")["coverage"]["marks"][0].is_string());
+    assert!(dir.json("h/hunt.json")["coverage"]["marks"][0].is_string());
 
     dir.write("calm.toml", &SCENARIO.replace("nemesis", "# nemesis"));
     let output = dir.real("hunt calm.toml --trials 2").ended(2);
@@ -159,10 +154,10 @@ fn shards_run_different_trials_and_merge(dir: &TestDir) {
     });
     assert!(digests(&one).is_disjoint(&digests(&two)));
     let merged = dir.real("merge s1 s2 --out whole").ended(0);
-    assert!(merged.out.contains("never reached:\n"), "{}", merged.out);
+    merged.prints_out("never reached:\n");
     assert_eq!(trials_in(dir, "whole"), 16);
     let orders = |folder: &str| -> BTreeSet<String> {
-        let corpus = read(dir, &format!("{folder}/hunt.json"));
+        let corpus = dir.json(&format!("{folder}/hunt.json"));
         corpus["coverage"]["orders"]
             .as_object()
             .expect("a map")
@@ -195,8 +190,8 @@ fn a_corpus_that_cannot_be_read_is_refused_and_left_alone(dir: &TestDir) {
     ] {
         dir.write("h/hunt.json", text);
         let output = hunt(dir, "--trials 1 --out h").ended(64);
-        assert!(output.err.contains(message), "{}", output.err);
-        assert_eq!(fs::read_to_string(dir.0.join("h/hunt.json")).expect("it"), text);
+        output.prints_err(message);
+        assert_eq!(dir.text("h/hunt.json"), text);
     }
     hunt(dir, "--trials 1 --corpus nowhere").ended(64);
     hunt(dir, "--out no-budget").ended(64);

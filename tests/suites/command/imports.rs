@@ -36,11 +36,7 @@ fn init_takes_the_resources_in_a_folder(dir: &TestDir) {
     dir.write("k8s/results/orders.yaml", &topic);
 
     let output = dir.trial("init --from k8s").ended(0);
-    assert!(
-        output
-            .out
-            .contains("skipped 1 file without Kafka's settings: k8s/kustomization.yaml")
-    );
+    output.prints_out("skipped 1 file without Kafka's settings: k8s/kustomization.yaml");
     let scenario = dir.text("scenario.toml");
     for part in [
         "brokers = 4",
@@ -68,7 +64,7 @@ fn init_refuses_a_folder_that_it_cannot_rely_on(dir: &TestDir) {
         ("other", "no file that Trial reads"),
     ] {
         let output = dir.trial(&format!("init --from {folder}")).ended(64);
-        assert!(output.err.contains(expected), "{}", output.err);
+        output.prints_err(expected);
     }
 }
 
@@ -142,10 +138,8 @@ fn the_hint_for_terraform_leads_to_its_cluster(dir: &TestDir) {
     dir.write("scenario.toml", &format!("{head}{cluster}{rest}"));
     dir.real("run scenario.toml --seed 0 --set producers.0.rate=2").ended(0);
 
-    dir.write(
-        "topics.tf",
-        "resource \"kafka_topic\" \"orders\" {\n  partitions = 3\n}\n",
-    );
+    let text = "resource \"kafka_topic\" \"orders\" {\n  partitions = 3\n}\n";
+    dir.write("topics.tf", text);
     let hint = dir.trial("init other.toml --from topics.tf").ended(64).err;
     assert!(hint.contains("--from topic=NAME.properties"), "{hint}");
 }
@@ -162,6 +156,6 @@ fn a_large_import_loads_or_is_refused(dir: &TestDir) {
 
     describe(12_000);
     let output = dir.trial("init larger.toml --from topics.txt").ended(64);
-    assert!(output.err.contains("`kafka-topics --topic REGEX`"), "{}", output.err);
+    output.prints_err("`kafka-topics --topic REGEX`");
     assert!(!dir.0.join("larger.toml").exists());
 }

@@ -1,5 +1,7 @@
 //! Tests of a scenario's `allow`, `forbid` and `expect`, and of passes that would prove nothing.
 
+use tests::text::AssertText as _;
+
 use crate::Test;
 use crate::test_dir::TestDir;
 
@@ -119,9 +121,6 @@ fn a_run_keeps_and_opens_a_trial_that_shows_what_is_expected(dir: &TestDir) {
     assert_eq!(output.last_line(), "report to open: out/a/3/report.html");
     assert!(!dir.0.join("out/a/6").exists());
     let index = dir.text("out/index.html");
-    assert!(
-        index.contains("<td><a href=\"a/3/report.html\">seed 3 (shows lost-write)"),
-        "{index}"
-    );
-    assert!(index.contains("loses/3 &lt;b&gt;"), "{index}");
+    index.assert_contains("<td><a href=\"a/3/report.html\">seed 3 (shows lost-write)");
+    index.assert_contains("loses/3 &lt;b&gt;");
 }

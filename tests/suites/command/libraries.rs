@@ -1,6 +1,6 @@
 //! Client libraries in imports, drills and grids.
 
-use serde_json::Value;
+use tests::text::AssertText as _;
 
 use crate::Test;
 use crate::test_dir::{CommandOutput, TestDir};
@@ -33,10 +33,8 @@ fn a_cure_has_the_names_of_its_library_and_keeps_that(dir: &TestDir) {
         .prints("Net.MaxOpenRequests=1")
         .prints("Producer.Retry.Max=3 (sarama's default) is used up");
     let cured = dir.text("out/cured.toml");
-    assert!(
-        cured.contains("Producer.Idempotent") && !cured.contains("enable.idempotence"),
-        "{cured}"
-    );
+    cured.assert_contains("Producer.Idempotent");
+    cured.assert_lacks("enable.idempotence");
     let output = dir.real("drill out/cured.toml --only broker-crash").ended(0);
     output.prints("passed: no loss and no lasting outage");
     // After one crash, a new leader takes over at once. After a power loss, there is no leader for a while.
@@ -67,7 +65,7 @@ fn a_drill_does_not_pass_producers_of_an_unknown_library(dir: &TestDir) {
     dir.real("init java.toml --from topics.txt").ended(0);
     let flags = "--only broker-crash --set producers.0.rate=5 --junit junit.xml";
     let output = dir.real(&format!("drill java.toml {flags} --out out")).ended(2);
-    let results: Value = serde_json::from_str(&dir.text("out/drill.json")).unwrap();
+    let results = dir.json("out/drill.json");
     assert_eq!(results["assumed_clients"]["producers"][0], "producer");
     let lost = results["rows"][0]["weaker_defaults"][0]["lost"].as_u64().unwrap();
     assert!(lost > 1);
@@ -75,11 +73,9 @@ fn a_drill_does_not_pass_producers_of_an_unknown_library(dir: &TestDir) {
     output
         .prints("not checked: failure with the real producers")
         .prints(&measured);
-    assert!(
-        output
-            .last_line()
-            .ends_with("; 2 risks; assumes Java producers, and Java consumers in consumer")
-    );
+    output
+        .last_line()
+        .assert_ends_with("; 2 risks; assumes Java producers, and Java consumers in consumer");
     for text in [dir.text("out/drill.md"), dir.text("junit.xml")] {
         assert!(text.contains(&measured), "{text}");
     }
@@ -90,7 +86,7 @@ fn a_drill_does_not_pass_producers_of_an_unknown_library(dir: &TestDir) {
     dir.real("init known.toml --from topics.txt --client franz-go").ended(0);
     let output = dir.real(&format!("drill known.toml {flags}")).ended(0);
     let (verdict, caveats) = output.last_line().split_once("; ").unwrap();
-    assert!(verdict.starts_with("passed"), "{verdict}");
+    verdict.assert_starts_with("passed");
     assert_eq!(caveats, "2 risks; assumes producers with franz-go's defaults");
 }
 
@@ -102,10 +98,8 @@ fn weaker_defaults_are_tried_where_they_can_lose(dir: &TestDir) {
         .lines()
         .find(|line| line.starts_with("assumed: when"))
         .unwrap();
-    assert!(
-        line.contains("when broker 3 crashes") && !line.contains("lose 0"),
-        "{line}"
-    );
+    line.assert_contains("when broker 3 crashes");
+    line.assert_lacks("lose 0");
 }
 
 fn why_names_the_library_beside_its_own_settings(dir: &TestDir) {

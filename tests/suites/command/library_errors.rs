@@ -4,6 +4,7 @@
 //! `tests/interop/libraries` has the real libraries' results in such situations.
 
 use serde_json::Value;
+use tests::text::AssertText as _;
 
 use crate::Test;
 use crate::test_dir::{CommandOutput, TestDir};
@@ -34,7 +35,7 @@ fn run(dir: &TestDir, scenario: &str, library: &str, flags: &str) -> CommandOutp
 }
 
 fn first_trial(dir: &TestDir, scenario: &str, library: &str) -> Value {
-    run(dir, scenario, library, "--seed 0 --json").ended(0).json().remove(0)
+    run(dir, scenario, library, "--seed 0 --json").ended(0).first_json()
 }
 
 const BIG_BATCHES: &str = r#"
@@ -120,8 +121,7 @@ fn idempotent_franz_go_does_not_expire_a_batch_that_it_has_sent(dir: &TestDir) {
     let longest_wait = |library| {
         let trial = run(dir, FROZEN_LEADER, library, "--seed 0 --json")
             .ended(1)
-            .json()
-            .remove(0);
+            .first_json();
         trial["latencies"]["publish"]["max_ms"]
             .as_f64()
             .expect("some are acknowledged")
@@ -191,11 +191,7 @@ producers = [{ name = "a", topic = "orders", rate = 5, config = { "trial.client"
     run(dir, &faulty, "java", "--seed 0").ended(0);
     let output = run(dir, &faulty, "librdkafka", "--seed 0").ended(2);
     output.prints("at_most failed: unlike its model, librdkafka handles the errors of transactions in its own way");
-    assert!(
-        output.last_line().contains("1 requirement not checked"),
-        "{}",
-        output.last_line()
-    );
+    output.last_line().assert_contains("1 requirement not checked");
 }
 
 fn a_count_of_failed_sends_is_not_checked_where_the_library_may_fail_more(dir: &TestDir) {
@@ -249,19 +245,10 @@ fn a_limit_is_not_checked_beside_an_option_that_the_model_lacks(dir: &TestDir) {
         ("librdkafka", "request.timeout.ms", "request.timeout.ms", "1000000"),
         ("sarama", "Version", "Version", r#""V0_10_2_0""#),
     ] {
-        run(
-            dir,
-            LIMITED,
-            &format!(r#""{library}", "{harmless}" = 5000"#),
-            "--seed 0",
-        )
-        .ended(0);
-        let output = run(
-            dir,
-            LIMITED,
-            &format!(r#""{library}", "{option}" = {value}"#),
-            "--seed 0",
-        );
+        let settings = format!(r#""{library}", "{harmless}" = 5000"#);
+        run(dir, LIMITED, &settings, "--seed 0").ended(0);
+        let settings = format!(r#""{library}", "{option}" = {value}"#);
+        let output = run(dir, LIMITED, &settings, "--seed 0");
         output.ended(2).prints(&format!("with this `{option}`"));
     }
 }
@@ -270,13 +257,8 @@ fn a_limit_is_not_checked_after_errors_that_the_model_handles_as_java_does(dir: 
     let with_fault = |fault| format!(r#"{LIMITED}faults = [{{ at = "10s", for = "2s", {fault} }}]"#);
     let deleted = with_fault(r#"delete_topic = "orders""#);
     run(dir, &deleted, r#""java""#, "--seed 0").ended(0);
-    run(
-        dir,
-        &with_fault(r#"pause = "leader of orders/0""#),
-        r#""franz-go""#,
-        "--seed 0",
-    )
-    .ended(0);
+    let paused = with_fault(r#"pause = "leader of orders/0""#);
+    run(dir, &paused, r#""franz-go""#, "--seed 0").ended(0);
     let output = run(dir, &deleted, r#""franz-go""#, "--seed 0").ended(2);
     output.prints("franz-go handles a missing topic in its own way");
 }
@@ -352,10 +334,7 @@ fn franz_go_fails_its_sends_to_a_recreated_topic_without_waiting(dir: &TestDir) 
     let scenario = FROZEN_LEADER
         .replace(r#"pause = "leader of orders/0""#, r#"delete_topic = "orders""#)
         .replace(r#", "delivery.timeout.ms" = 2000"#, "");
-    let trial = run(dir, &scenario, "franz-go", "--seed 0 --json")
-        .ended(1)
-        .json()
-        .remove(0);
+    let trial = run(dir, &scenario, "franz-go", "--seed 0 --json").ended(1).first_json();
     let causes = &trial["record_counts"]["topics"]["orders"]["causes"]["failed"];
     assert!(causes["not_retriable"].as_u64() > Some(50), "{causes}");
     assert!(causes["send_timeout"].is_null(), "{causes}");

@@ -2,6 +2,7 @@
 //! it writes catch them.
 
 use serde_json::Value;
+use tests::text::AssertText as _;
 
 use crate::Test;
 use crate::test_dir::{CommandOutput, TestDir};
@@ -70,10 +71,8 @@ fn a_crash_misses_weak_settings_that_the_written_scenarios_catch(dir: &TestDir) 
     }
     assert_written_scenarios_work(dir, &rows, "");
     assert_eq!(dir.text("suite/crash-lag-and-disk-loss.toml"), "include = 'crash.toml'");
-    assert!(
-        dir.text("suite/crash-lag-and-disk-loss-2.toml")
-            .contains("include = \"crash.toml\"")
-    );
+    dir.text("suite/crash-lag-and-disk-loss-2.toml")
+        .assert_contains("include = \"crash.toml\"");
     let scenario = |name: &str| rows.iter().find(|row| row["name"] == name).map(|row| &row["scenario"]);
     assert_eq!(
         scenario("acks"),
@@ -125,7 +124,7 @@ fn added_partitions_and_stopped_consumers_expose_resets_and_retention(dir: &Test
     dir.write("suite/crash.toml", CRASH);
     assert_written_scenarios_work(dir, &mutate(dir, RETENTION, 1), "");
     let comment = "- retention.ms=60000, segment.ms=60000 in orders";
-    assert!(dir.text("suite/crash-consumers-down.toml").contains(comment));
+    dir.text("suite/crash-consumers-down.toml").assert_contains(comment);
     std::fs::remove_file(dir.0.join("suite/crash-consumers-down.toml")).expect("it was written");
     let workers =
         "workers = [{ name = 'billing', topics = ['orders'], consumer = { 'auto.offset.reset' = 'earliest' } }] #";
@@ -215,13 +214,13 @@ fn an_accepted_weakening_fails_nothing(dir: &TestDir) {
         (&rows[0]["result"], &rows[0]["detail"]),
         (&"accepted".into(), &"cheap".into())
     );
-    assert!(!dir.text("junit.xml").contains("<failure"));
+    dir.text("junit.xml").assert_lacks("<failure");
     mutate(
         dir,
         &format!("{ACKS} --accept acks:other=cheap --no-write --junit junit.xml"),
         1,
     );
-    assert!(dir.text("junit.xml").contains("<failure"));
+    dir.text("junit.xml").assert_contains("<failure");
     for (title, exit) in [
         ("weakening acks:checkout", 0),
         ("weakening acks", 0),
@@ -262,16 +261,10 @@ fn a_spent_budget_does_not_pass(dir: &TestDir) {
 }
 
 fn a_red_suite_is_refused_and_programs_are_not_checked(dir: &TestDir) {
-    dir.write(
-        "suite/crash.toml",
-        &format!("{CRASH}at_least = {{ lost = 1 }}").replace("\"lost\", ", ""),
-    );
+    let text = format!("{CRASH}at_least = {{ lost = 1 }}").replace("\"lost\", ", "");
+    dir.write("suite/crash.toml", &text);
     let output = dir.real("mutate suite").ended(64);
-    assert!(
-        output.err.contains("crash fails as it is, by at_least lost"),
-        "{}",
-        output.err
-    );
+    output.prints_err("crash fails as it is, by at_least lost");
     dir.write("suite/crash.toml", "programs = [{ name = 'job', command = 'true' }]");
     dir.real("mutate suite")
         .ended(2)

@@ -1,5 +1,7 @@
 //! Tests of reassignments and of joining brokers, as specified in a scenario file.
 
+use tests::text::AssertText as _;
+
 use crate::Test;
 use crate::test_dir::{TestDir, unwrapped};
 
@@ -45,11 +47,8 @@ faults = [{ at = '4s', for = '2s', stop = 'broker 0' }]";
             .real(&format!("replay ids.toml --seed 0 --follow {partition}"))
             .ended(0);
         let text = output.out + &output.err;
-        assert!(
-            text.contains(&format!("broker {leader}: became leader of {partition}")),
-            "{text}"
-        );
-        assert!(text.contains("assumed: producers use acks=all"), "{text}");
+        text.assert_contains(&format!("broker {leader}: became leader of {partition}"));
+        text.assert_contains("assumed: producers use acks=all");
     }
 }
 
@@ -67,10 +66,8 @@ fn operations_follow_a_plan_of_kafkas_tool(dir: &TestDir) {
         assert!(format!("{}{}", output.out, output.err).contains(expected), "{expected}");
     }
     let kept = dir.files().into_iter().find(|file| file.ends_with("/scenario.toml"));
-    assert!(
-        dir.text(&kept.expect("the trial is kept"))
-            .contains("replicas = [4, 2]")
-    );
+    dir.text(&kept.expect("the trial is kept"))
+        .assert_contains("replicas = [4, 2]");
 }
 
 fn operations_that_are_impossible_are_refused_with_their_place(dir: &TestDir) {
@@ -117,7 +114,8 @@ fn operations_that_are_impossible_are_refused_with_their_place(dir: &TestDir) {
         write_scenario(dir, fault);
         dir.write("plan.json", &file);
         let error = unwrapped(&dir.trial("run move.toml").ended(64).err);
-        assert!(error.contains(expected) && error.contains("move.toml:8:"), "{error}");
+        error.assert_contains(expected);
+        error.assert_contains("move.toml:8:");
     }
 }
 
@@ -134,9 +132,9 @@ faults = [{{ at = '10s', stop = 'broker 1' }}, {faults}]"
     };
     let no_controller = "{ at = '8s', stop = 'controller 1' }";
     let out = run(no_controller);
-    assert!(out.contains("the controlled shutdown of broker 1 took 300 s"), "{out}");
+    out.assert_contains("the controlled shutdown of broker 1 took 300 s");
     let out = run(&format!("{no_controller}, {{ at = '40s', kill = 'broker 1' }}"));
-    assert!(out.contains("shutdown of broker 1 was unfinished after 30 s"), "{out}");
+    out.assert_contains("shutdown of broker 1 was unfinished after 30 s");
     let out = run("");
-    assert!(!out.contains("shutdown"), "{out}");
+    out.assert_lacks("shutdown");
 }

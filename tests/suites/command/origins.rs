@@ -126,14 +126,12 @@ fn a_throttle_is_removed_before_a_restart(dir: &TestDir) {
                    synonyms={DYNAMIC_BROKER_CONFIG:leader.replication.throttled.rate=1024}\n";
     let topics = described("orders", "1,2,3", "min.insync.replicas=2");
     let server = "process.roles=broker\nbroker.session.timeout.ms=60000\n";
-    let output = drill(
-        dir,
-        &[
-            ("server.properties", server),
-            ("topics.txt", &topics),
-            ("brokers.txt", brokers),
-        ],
-    );
+    let files = [
+        ("server.properties", server),
+        ("topics.txt", &topics),
+        ("brokers.txt", brokers),
+    ];
+    let output = drill(dir, &files);
     output.prints("risk: a replication throttle of 1,024 B/s");
     let steps = steps(dir);
     assert!(steps[0].contains("throttle"), "{steps:?}");
@@ -364,10 +362,8 @@ fn a_weak_setting_is_read_or_named_wherever_it_stands(dir: &TestDir) {
         "app/src/main/application.properties",
         &format!("{near_miss}spring.kafka.listener.ack-mode=record\n"),
     );
-    dir.write(
-        "app/src/test/application.properties",
-        "spring.kafka.producer.retries=7\n",
-    );
+    let contents = "spring.kafka.producer.retries=7\n";
+    dir.write("app/src/test/application.properties", contents);
     dir.real("init s.toml --from app").ended(0);
     assert!(!dir.text("s.toml").contains("retries"));
     assert!(!dir.text("s.toml").contains("not_checked ="));

@@ -3,6 +3,7 @@
 use std::fs;
 
 use serde_json::Value;
+use tests::text::AssertText as _;
 
 use crate::Test;
 use crate::test_dir::{TestDir, unwrapped};
@@ -35,11 +36,10 @@ fn run(dir: &TestDir, scenario: &str) -> Results {
     let output = dir
         .real("run case.toml --seed 0 --json --verify-every 1 --out out --no-strict")
         .ended(0);
-    let record = fs::read(dir.0.join("out/case/0/record.json")).expect("a record");
     Results {
-        line: output.json().remove(0),
+        line: output.first_json(),
         table: output.err,
-        record: serde_json::from_slice(&record).expect("JSON"),
+        record: dir.json("out/case/0/record.json"),
         replay: dir.real("replay case.toml --seed 0").ended(0).out,
     }
 }
@@ -81,8 +81,8 @@ fn a_passing_scenario_gets_the_short_form_unless_more_is_asked_for(dir: &TestDir
     );
     for arguments in ["run scenarios --verbose", "run scenarios -v", "run scenarios/a.toml"] {
         let rows = rows(arguments).join("\n");
-        assert!(rows.contains("first in seed 0: uid 0 is gone"), "{rows}");
-        assert!(rows.contains("failed() below 1"), "{rows}");
+        rows.assert_contains("first in seed 0: uid 0 is gone");
+        rows.assert_contains("failed() below 1");
     }
 }
 
@@ -96,7 +96,7 @@ fn a_run_ends_with_the_page_to_open(dir: &TestDir) {
     }
     let output = dir.trial("run scenarios --out out").ended(0);
     assert_eq!(output.last_line(), "all results: out/index.html");
-    let index = fs::read_to_string(dir.0.join("out/index.html")).expect("an index");
+    let index = dir.text("out/index.html");
     for shown in [
         "alt=\"Comparison: few\"",
         "alt=\"Comparison: many\"",
@@ -107,7 +107,7 @@ fn a_run_ends_with_the_page_to_open(dir: &TestDir) {
     assert!(dir.0.join("out/compare-many.svg").is_file());
     // A sweep that passes keeps no trial, and names no report.
     let output = dir.trial("run scenarios --seeds 0..2 --out out").ended(0);
-    assert!(!output.out.contains("report.html"), "{}", output.out);
+    output.out.assert_lacks("report.html");
 }
 
 /// Runs the first command of the README.
@@ -120,45 +120,37 @@ fn the_tour_is_short_and_small(dir: &TestDir) {
     let figures = output.out.matches("\n    throughput ").count();
     assert_eq!(figures, 16, "one line of figures per scenario: {}", output.out);
     for price in ["records by sessions (salting)", "records in clicks (backpressure)"] {
-        assert!(output.out.contains(price), "{}", output.out);
+        output.prints_out(price);
     }
     let size = |file: &String| fs::metadata(dir.0.join(file)).expect("a file").len();
     let bytes: u64 = dir.files().iter().map(size).sum();
     assert!(bytes < 30_000_000, "{bytes} bytes");
     let ending =
         "all results: out/index.html\npassed; 39 requirements met; 54 records lost, 5,059 skipped, 30 duplicated\n";
-    assert!(output.out.ends_with(ending), "{}", output.out);
-    let index = fs::read_to_string(dir.0.join("out/index.html")).expect("an index");
-    assert!(index.contains("<h2>Comparisons</h2>"));
-    assert!(index.contains("With acks=1, the same crash loses") && index.contains("(shows lost-write)"));
+    output.out.assert_ends_with(ending);
+    let index = dir.text("out/index.html");
+    index.assert_contains("<h2>Comparisons</h2>");
+    index.assert_contains("With acks=1, the same crash loses");
+    index.assert_contains("(shows lost-write)");
     assert!(
         output.out.lines().all(|line| line.chars().count() <= 120),
         "{}",
         output.out
     );
-    assert!(
-        output.out.contains("\n    With acks=1, the same crash loses"),
-        "{}",
-        output.out
-    );
-    assert!(
-        output.out.contains("sessions cannot keep up") && !output.out.contains("search cannot keep up"),
-        "{}",
-        output.out
-    );
+    output.prints_out("\n    With acks=1, the same crash loses");
+    output.prints_out("sessions cannot keep up");
+    output.out.assert_lacks("search cannot keep up");
     let (_, exactly_once) = output.out.split_once("13-exactly-once").expect("its row");
     let (exactly_once, _) = exactly_once.split_once("14-scale-out").expect("the next row");
     assert!(!unwrapped(exactly_once).contains("at least once"), "{exactly_once}");
 }
 
 fn failed_sends_state_their_cause(dir: &TestDir) {
-    let results = run(
-        dir,
-        r#"duration = "10s"
+    let scenario = r#"duration = "10s"
         topics = [{ name = "events" }]
         producers = [{ name = "app", topic = "events", rate = 20 }]
-        faults = [{ at = "3s", for = "3s", clock = { target = "client app/1", jump = "2h" } }]"#,
-    );
+        faults = [{ at = "3s", for = "3s", clock = { target = "client app/1", jump = "2h" } }]"#;
+    let results = run(dir, scenario);
     let failed = results.line["records_failed"].as_u64().expect("a count");
     assert!(failed > 10, "{failed}");
     assert_eq!(results.field("failed_sends")["INVALID_TIMESTAMP"]["count"], failed);
@@ -167,15 +159,13 @@ fn failed_sends_state_their_cause(dir: &TestDir) {
 }
 
 fn failed_commits_state_their_cause(dir: &TestDir) {
-    let results = run(
-        dir,
-        r#"duration = "100s"
+    let scenario = r#"duration = "100s"
         cluster = { config = { "offsets.topic.replication.factor" = 1, "offsets.topic.num.partitions" = 1 } }
         topics = [{ name = "orders" }]
         producers = [{ name = "shop", topic = "orders", rate = 5 }]
         workers = [{ name = "billing", topics = ["orders"] }]
-        faults = [{ at = "10s", for = "80s", kill = "the coordinator of billing" }]"#,
-    );
+        faults = [{ at = "10s", for = "80s", kill = "the coordinator of billing" }]"#;
+    let results = run(dir, scenario);
     let errors = results.field("failed_commits").as_object().expect("commits failed");
     for (name, error) in errors {
         results.prints(&format!(
@@ -186,34 +176,30 @@ fn failed_commits_state_their_cause(dir: &TestDir) {
 }
 
 fn a_consumer_that_received_nothing_is_reported(dir: &TestDir) {
-    let results = run(
-        dir,
-        r#"duration = "10s"
+    let scenario = r#"duration = "10s"
         topics = [{ name = "events" }, { name = "unused" }]
         producers = [{ name = "app", topic = "events", rate = 10, stop = "3s" }]
         consumers = [
             { name = "early", topic = "events" },
             { name = "idle", topic = "unused" },
             { name = "late", topic = "events", start = "6s", config = { "auto.offset.reset" = "latest" } },
-        ]"#,
-    );
+        ]"#;
+    let results = run(dir, scenario);
     let sentence = "nothing was consumed by late, although records were sent";
     assert_eq!(*results.field("untested"), serde_json::json!([sentence]));
-    assert!(results.replay.contains(sentence), "{}", results.replay);
+    results.replay.assert_contains(sentence);
     dir.real("run case.toml --seeds 0..2 --verbose")
         .ended(0)
         .prints(sentence);
 }
 
 fn notes_on_the_scenario_are_reported(dir: &TestDir) {
-    let results = run(
-        dir,
-        r#"duration = "5s"
+    let scenario = r#"duration = "5s"
         topics = [{ name = "a", config = { "segment.bytes" = 50000 } }, { name = "b" }]
         producers = [{ name = "app", topics = ["a", "b"], rate = 10 }]
         consumers = [{ name = "reader", topic = ["a", "b"] }]
-        workers = [{ name = "billing", topics = ["a"] }]"#,
-    );
+        workers = [{ name = "billing", topics = ["a"] }]"#;
+    let results = run(dir, scenario);
     let notes = results.field("notes").as_array().expect("notes");
     dir.write("other.toml", "duration = \"1s\"\ntopics = [{ name = \"a\" }]");
     let brief = dir.trial("run case.toml other.toml").ended(2).out;
@@ -224,20 +210,18 @@ fn notes_on_the_scenario_are_reported(dir: &TestDir) {
             .find(|note| note.contains(subject));
         let note = note.unwrap_or_else(|| panic!("no `{subject}` in {notes:#?}"));
         results.prints(note);
-        assert!(brief.contains(note), "{brief}");
+        brief.assert_contains(note);
     }
 }
 
 fn compression_is_reported(dir: &TestDir) {
     let batches = |config: &str| {
-        let results = run(
-            dir,
-            &format!(
-                r#"duration = "5s"
+        let scenario = format!(
+            r#"duration = "5s"
                 topics = [{{ name = "logs", partitions = 1 }}]
                 producers = [{{ name = "app", topic = "logs", rate = 100, record_size = 100, config = {{ {config} }} }}]"#
-            ),
         );
+        let results = run(dir, &scenario);
         let logs = &results.field("compression")["logs"];
         let figure = |name: &str| logs[name].as_f64();
         let (records, batches) = figure("records").zip(figure("batches"))?;
@@ -264,7 +248,7 @@ fn compression_is_reported(dir: &TestDir) {
 fn the_headline_is_the_earliest_finding(dir: &TestDir) {
     let arguments = "run shipped:durability/two-elections --seed 0 --quirk truncate-to-high-watermark --json";
     let output = dir.real(arguments).ended(1);
-    let line = output.json().remove(0);
+    let line = output.first_json();
     let findings = line["findings"].as_array().expect("findings");
     let violations = findings.iter().filter(|finding| finding["ruling"] == "violation");
     let time = |finding: &&Value| finding["time_ns"].as_u64();
@@ -301,10 +285,6 @@ fn a_merge_keeps_warnings_and_nondeterminism(dir: &TestDir) {
     dir.trial("run scenarios --seeds 2..4 --out two --verify-every 2")
         .ended(3);
     let output = dir.trial("merge one two --verbose").ended(3);
-    assert!(output.err.contains("a, seed 2 is not deterministic"), "{}", output.err);
-    assert!(
-        output.out.contains("warning: a: no send was promised"),
-        "{}",
-        output.out
-    );
+    output.prints_err("a, seed 2 is not deterministic");
+    output.prints_out("warning: a: no send was promised");
 }

@@ -5,6 +5,7 @@ use std::net::TcpStream;
 use std::process::{Child, Stdio};
 
 use serde_json::{Value, json};
+use tests::text::AssertText as _;
 
 use crate::Test;
 use crate::test_dir::TestDir;
@@ -149,7 +150,8 @@ fn play_ends_in_a_file_with_the_same_digest(dir: &TestDir) {
     assert!(status == 200 && crashed["digest"] != fault_free["digest"], "{crashed}");
     let line = format!("GET /{}/{}", server.token, crashed["report"].as_str().unwrap());
     let (_, report) = response(server.send(&line, &format!("Host: {}", server.host), ""));
-    assert!(report.contains("kill broker 2") && report.contains(r#""is_playable":true"#));
+    report.assert_contains("kill broker 2");
+    report.assert_contains(r#""is_playable":true"#);
     assert_eq!(dir.files(), ["shop.toml"]);
 
     for run in [fault_free, crashed] {
@@ -206,10 +208,8 @@ fn text_from_the_page_starts_no_program_and_reads_no_file(dir: &TestDir) {
     let server = Server::start(dir);
     dir.write("rates.csv", "0,5\n5,10\n");
     dir.write("values.jsonl", "{\"id\": \"${id}\"}\n");
-    dir.write(
-        "plan.json",
-        r#"{"version":1,"partitions":[{"topic":"orders","partition":0,"replicas":[3,2,1]}]}"#,
-    );
+    let contents = r#"{"version":1,"partitions":[{"topic":"orders","partition":0,"replicas":[3,2,1]}]}"#;
+    dir.write("plan.json", contents);
     for text in [
         "include = 'shop.toml'".to_owned(),
         SHOP.replace("rate = 10", "rate_file = { path = 'rates.csv' }"),
@@ -221,16 +221,18 @@ fn text_from_the_page_starts_no_program_and_reads_no_file(dir: &TestDir) {
         server.refusal(&text);
     }
     let program = format!("{SHOP}programs = [{{ name = 'app', command = ['touch', 'started'] }}]");
-    assert!(server.refusal(&program).contains("starts no programs"));
+    server.refusal(&program).assert_contains("starts no programs");
     assert!(!dir.0.join("started").exists());
 }
 
 fn play_refuses_a_run_beyond_its_limits(dir: &TestDir) {
     let server = Server::start(dir);
     let refusal = server.refusal(&SHOP.replace("rate = 10", "rate = 60000"));
-    assert!(refusal.starts_with("the scenario has 600,000 records"), "{refusal}");
+    refusal.assert_starts_with("the scenario has 600,000 records");
     let growth = "faults = [{ at = '2s', create_partitions = { topic = 'orders', partitions = 2000 } }]";
-    assert!(server.refusal(&format!("{SHOP}{growth}")).contains("6,000 replicas"));
+    server
+        .refusal(&format!("{SHOP}{growth}"))
+        .assert_contains("6,000 replicas");
     let (status, error) = server.run(&SHOP.replace("rate = 10", "rate = 'fast'"), &Value::Null);
     assert_eq!((status, &error["line"]), (422, &json!(4)));
     dir.write("large.toml", &format!("{SHOP}cluster.brokers = 60"));
@@ -355,10 +357,7 @@ fn play_says_when_a_forbid_is_met_by_luck(dir: &TestDir) {
     let server = Server::start(dir);
     let strict = format!("forbid = ['lost']\n{SHOP}");
     let notes = |change: &Value| server.run(&strict, change).1["notes"].to_string();
-    assert!(!notes(&Value::Null).contains("does not promise"));
+    notes(&Value::Null).assert_lacks("does not promise");
     let hasty = notes(&set("producer shop", "acks", "1"));
-    assert!(
-        hasty.contains("not checked: forbid lost: acks=1 in shop does not promise that"),
-        "{hasty}"
-    );
+    hasty.assert_contains("not checked: forbid lost: acks=1 in shop does not promise that");
 }

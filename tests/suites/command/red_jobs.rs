@@ -1,6 +1,7 @@
 //! Tests the steps that lead a user from a failed CI job to the cause.
 
 use serde_json::json;
+use tests::text::AssertText as _;
 
 use crate::Test;
 use crate::test_dir::TestDir;
@@ -31,15 +32,13 @@ fn a_failure_has_its_own_share_and_its_folder_replays(dir: &TestDir) {
     let fault_free =
         "duration = '3s'\ntopics = [{ name = 't' }]\nproducers = [{ name = 'p', topic = 't', rate = 5 }]\n";
     dir.write("suite/calm.toml", fault_free);
-    dir.write(
-        "suite/slow.toml",
-        &format!("{fault_free}measures = [{{ that = 'acked(p)', above = 99 }}]"),
-    );
+    let text = format!("{fault_free}measures = [{{ that = 'acked(p)', above = 99 }}]");
+    dir.write("suite/slow.toml", &text);
     let output = dir
         .real("run suite --seeds 2..5 --profile ci --out out --json")
         .ended(1);
     output.prints("3 of 3 trials of slow (100.0 %), first with seed 2");
-    assert!(!output.err.contains("shrunk:"), "{}", output.err);
+    output.err.assert_lacks("shrunk:");
     let kept = output
         .json()
         .into_iter()
@@ -72,27 +71,23 @@ fn why_shrinks_first_where_either_fault_is_enough(dir: &TestDir) {
     let parts = line["why"]["parts"].as_array().unwrap();
     let faults = Vec::from_iter(parts.iter().filter(|part| part["kind"] == "fault"));
     assert!(faults.len() == 1 && faults[0]["is_needed"] == true, "{parts:?}");
-    assert!(
-        dir.text(&format!("{}/diagnosis.json", line["folder"].as_str().unwrap()))
-            .contains("is_needed")
-    );
+    dir.text(&format!("{}/diagnosis.json", line["folder"].as_str().unwrap()))
+        .assert_contains("is_needed");
 }
 
 fn the_advice_about_a_nemesis_helps(dir: &TestDir) {
-    dir.write(
-        "s.toml",
-        "duration = '30s'
+    let scenario = "duration = '30s'
         warm_start = true
         topics = [{ name = 'orders', partitions = 3 }]
         producers = [{ name = 'shop', topic = 'orders', rate = 10, keys = { distribution = 'uniform', count = 50 } }]
         consumers = [{ name = 'billing', topic = 'orders' }]
-        nemesis = { start = '5s', stop = '30s', interval = '4s' }",
-    );
+        nemesis = { start = '5s', stop = '30s', interval = '4s' }";
+    dir.write("s.toml", scenario);
     let first = crate::test_dir::unwrapped(&dir.real("run s.toml --seeds 0..4 --no-keep").ended(0).out);
     let (_, advice) = first.split_once("stop it earlier (try `").expect(&first);
     let flags = advice.split('`').next().unwrap();
     let second = dir.real(&format!("run s.toml --seeds 0..4 --no-keep {flags}")).ended(0);
-    assert!(!second.out.contains("lower bound"), "{}", second.out);
+    second.out.assert_lacks("lower bound");
 }
 
 fn explain_finds_everyday_words_and_every_label(dir: &TestDir) {

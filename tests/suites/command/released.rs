@@ -7,7 +7,7 @@ use serde_json::Value;
 use tests::json::assert_keeps_values;
 
 use crate::Test;
-use crate::test_dir::{CommandOutput, TestDir};
+use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![
     released_shards_merge,
@@ -37,30 +37,19 @@ fn restore(dir: &TestDir, names: &[&str]) {
     }
 }
 
-/// Runs the command with real trials.
-fn real(dir: &TestDir, arguments: &str) -> CommandOutput {
-    CommandOutput::by(dir.command(arguments).env("TRIAL_STAND_IN", "real"))
-}
-
 fn released_shards_merge(dir: &TestDir) {
     restore(dir, &["shard-1/summary.json", "shard-2/summary.json"]);
     dir.trial("merge shard-1 shard-2 --out merged").ended(1);
-    assert_keeps_values(
-        &json(data("merged/summary.json")),
-        &json(dir.0.join("merged/summary.json")),
-    );
+    assert_keeps_values(&json(data("merged/summary.json")), &dir.json("merged/summary.json"));
 }
 
 fn released_shards_do_not_mix_with_new_ones(dir: &TestDir) {
     restore(dir, &["shard-1/summary.json"]);
-    real(dir, "run scenarios/calm.toml --seeds 0..4 --shard 2/2 --out shard-2").ended(0);
+    dir.real("run scenarios/calm.toml --seeds 0..4 --shard 2/2 --out shard-2")
+        .ended(0);
     let output = dir.trial("merge shard-1 shard-2").ended(64);
     let old = json(data("shard-1/summary.json"));
-    assert!(
-        output.err.contains(old["build"].as_str().expect("a build")),
-        "{}",
-        output.err
-    );
+    output.prints_err(old["build"].as_str().expect("a build"));
 }
 
 /// Verdicts from another build are not reused: each seed is run and counted exactly once.
@@ -75,13 +64,13 @@ fn assert_sweep_is_completed(dir: &TestDir, folder: &str) {
     restore(dir, &[&state]);
     let finished = json(data(&state))["to"].as_u64().expect("a seed");
     let end = finished + 5;
-    let output = real(
-        dir,
-        &format!("run scenarios/calm.toml --seeds 0..{end} --out {folder} --json"),
-    )
-    .ended(0);
+    let output = dir
+        .real(&format!(
+            "run scenarios/calm.toml --seeds 0..{end} --out {folder} --json"
+        ))
+        .ended(0);
     let seeds: Vec<_> = output.json().iter().map(|line| line["seed"].as_u64()).collect();
     assert_eq!(seeds, (0..end).map(Some).collect::<Vec<_>>());
-    assert!(output.err.contains(&format!(" {end} trials")), "{}", output.err);
+    output.prints_err(&format!(" {end} trials"));
     assert!(!dir.0.join(state).exists());
 }

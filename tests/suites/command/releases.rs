@@ -3,11 +3,11 @@
 //! An archive holds what a release wrote for the commands below. That of 0.7.0 has only the files that gained a field.
 
 use std::collections::BTreeMap;
-use std::env;
 use std::fs::{self, File};
 use std::io::{self, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::{env, panic};
 
 use flate2::Compression;
 use flate2::read::GzDecoder;
@@ -16,46 +16,25 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tests::json::assert_keeps_values;
 use tests::report::Report;
+use tests::text::AssertText as _;
 
 use crate::Test;
 use crate::test_dir::{CommandOutput, TestDir};
 
 pub const TESTS: &[(&str, Test)] = tests![
     every_release_has_an_archive,
-    released_0_6_files_open_whole,
-    released_0_8_files_open_whole,
-    released_0_9_files_open_whole,
-    released_0_10_files_open_whole,
-    released_0_11_files_open_whole,
-    released_0_12_files_open_whole,
-    released_0_10_drill_opens_whole_and_serves_as_a_baseline,
-    released_0_11_drill_opens_whole_and_serves_as_a_baseline,
-    released_0_12_drill_opens_whole_and_serves_as_a_baseline,
-    released_0_10_run_opens_whole_and_serves_as_a_baseline,
-    released_0_11_run_opens_whole_and_serves_as_a_baseline,
-    released_0_12_run_opens_whole_and_serves_as_a_baseline,
-    released_0_9_run_opens_whole_and_serves_as_a_baseline,
-    released_0_7_recording_in_virtual_time_keeps_its_verdict,
-    released_0_8_recording_in_virtual_time_keeps_its_verdict,
-    released_0_9_recording_in_virtual_time_keeps_its_verdict,
-    released_0_10_recording_in_virtual_time_keeps_its_verdict,
-    released_0_11_recording_in_virtual_time_keeps_its_verdict,
-    released_0_12_recording_in_virtual_time_keeps_its_verdict,
+    released_files_open_whole,
+    released_drills_open_whole_and_serve_as_baselines,
+    released_runs_open_whole_and_serve_as_baselines,
+    released_recordings_in_virtual_time_keep_their_verdicts,
     released_recordings_with_a_database_keep_their_findings,
 ];
 
 /// The tests that need virtual time.
 #[cfg(virtual_time)]
 pub const SERVICE_TESTS: &[(&str, Test)] = tests![
-    released_0_7_hunt_with_derived_faults_resumes,
-    released_0_8_hunt_with_derived_faults_resumes,
-    released_0_9_hunt_with_derived_faults_resumes,
-    released_0_10_hunt_with_derived_faults_resumes,
-    released_0_11_hunt_with_derived_faults_resumes,
-    released_0_12_hunt_with_derived_faults_resumes,
-    released_0_10_known_findings_are_still_accepted,
-    released_0_11_known_findings_are_still_accepted,
-    released_0_12_known_findings_are_still_accepted,
+    released_hunts_with_derived_faults_resume,
+    released_known_findings_are_still_accepted,
 ];
 
 const VERSIONS: [&str; 7] = ["0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0", "0.12.0"];
@@ -164,6 +143,17 @@ fn release(version: &str) -> Release {
     serde_json::from_reader(BufReader::new(GzDecoder::new(File::open(archive(version)).unwrap()))).unwrap()
 }
 
+fn since(first: &str) -> &'static [&'static str] {
+    &VERSIONS[VERSIONS.iter().position(|version| *version == first).expect(first)..]
+}
+
+/// Runs `test` for each of `versions` in a directory of its own, and names the versions for which it fails.
+fn for_releases(dir: &TestDir, versions: &[&str], test: fn(&TestDir, &str)) {
+    let fails = |version: &&str| panic::catch_unwind(|| test(&TestDir::at(dir.0.join(version)), version)).is_err();
+    let failed = Vec::from_iter(versions.iter().copied().filter(fails));
+    assert!(failed.is_empty(), "the test fails for the releases {failed:?}");
+}
+
 /// Writes the archive of the latest release if [`FREEZE`] is set, and checks that every release has one.
 fn every_release_has_an_archive(dir: &TestDir) {
     if let Some(binary) = env::var_os(FREEZE) {
@@ -185,7 +175,7 @@ fn freeze(binary: &Path, dir: &TestDir) {
     let (_, suggestion) = output.out.split_once("give a reason:\n\n").unwrap();
     let (entries, _) = suggestion.split_once("reason = ").unwrap();
     latest.known_findings = format!("{entries}reason = \"SHOP-12\"\n");
-    latest.hunt = fs::read_to_string(dir.0.join("derived/hunt.json")).unwrap();
+    latest.hunt = dir.text("derived/hunt.json");
     let [.., version] = VERSIONS;
     let mut archive = GzEncoder::new(File::create(archive(version)).unwrap(), Compression::best());
     let text = serde_json::to_string(&latest)
@@ -242,14 +232,10 @@ fn service_files(binary: &Path, dir: &TestDir) -> Files {
 fn read_files(dir: &TestDir) -> Files {
     let with_text = |path: String| {
         let is_text = path.ends_with(".json") || path.ends_with(".toml");
-        let text = is_text.then(|| fs::read_to_string(dir.0.join(&path)).unwrap());
+        let text = is_text.then(|| dir.text(&path));
         (path, text)
     };
     dir.files().into_iter().map(with_text).collect()
-}
-
-fn parse(text: &str) -> Value {
-    serde_json::from_str(text).unwrap()
 }
 
 fn unpack(dir: &TestDir, files: &Files) {
@@ -260,75 +246,28 @@ fn unpack(dir: &TestDir, files: &Files) {
     }
 }
 
-fn stored(dir: &TestDir, path: &str) -> Value {
-    parse(&fs::read_to_string(dir.0.join(path)).unwrap())
-}
-
 /// Asserts that a trial's record loads without losing values, and that its report has the stored `parts`.
 fn assert_opens_fully(dir: &TestDir, folder: &str, parts: &[&str]) {
     let path = format!("{folder}/record.json");
-    let record = reports::record::load(&dir.0.join(&path)).unwrap();
-    assert_keeps_values(&stored(dir, &path), &parse(&reports::record::to_json(&record)));
+    let record = dir.record(&path);
+    let written: Value = serde_json::from_str(&reports::record::to_json(&record)).unwrap();
+    assert_keeps_values(&dir.json(&path), &written);
     let exit = i32::from(!record.verdict.is_as_expected());
     dir.real(&format!("report {folder}")).ended(exit);
     let report = Report::read(&dir.0.join(folder));
     for part in parts {
-        assert_keeps_values(&stored(dir, &format!("{folder}/{part}.json")), &report.0[part]);
+        assert_keeps_values(&dir.json(&format!("{folder}/{part}.json")), &report.0[part]);
     }
 }
 
-fn released_0_6_files_open_whole(dir: &TestDir) {
-    assert_files_open_whole(dir, "0.6.0", "why/duplicates/0");
-}
-
-fn released_0_8_files_open_whole(dir: &TestDir) {
-    assert_files_open_whole(dir, "0.8.0", "why/duplicates/0");
-    assert_opens_fully(dir, "share/queue/0", &["timeline"]);
-    dir.real("acls share")
-        .ended(0)
-        .prints(r#"{ user = "billing", allow = ["Read"], group = "billing" }"#);
-}
-
-fn released_0_9_files_open_whole(dir: &TestDir) {
-    assert_files_open_whole(dir, "0.9.0", "why/duplicates/0");
-    assert_opens_fully(dir, "share/queue/0", &["timeline"]);
-}
-
-fn released_0_10_files_open_whole(dir: &TestDir) {
-    assert_files_open_whole(dir, "0.10.0", "why/duplicates/0");
-    assert_opens_fully(dir, "share/queue/0", &["timeline"]);
-}
-
-fn released_0_11_files_open_whole(dir: &TestDir) {
-    assert_files_open_whole(dir, "0.11.0", "why/duplicates/0/shrunk");
-    assert_opens_fully(dir, "why/duplicates/0", &["timeline"]);
-    assert_opens_fully(dir, "share/queue/0", &["timeline"]);
-}
-
-fn released_0_12_files_open_whole(dir: &TestDir) {
-    assert_files_open_whole(dir, "0.12.0", "why/duplicates/0/shrunk");
-    assert_opens_fully(dir, "why/duplicates/0", &["timeline"]);
-    assert_opens_fully(dir, "share/queue/0", &["timeline"]);
-}
-
-fn released_0_10_drill_opens_whole_and_serves_as_a_baseline(dir: &TestDir) {
-    assert_drill_opens_whole_and_serves_as_a_baseline(dir, "0.10.0");
-}
-
-fn released_0_11_drill_opens_whole_and_serves_as_a_baseline(dir: &TestDir) {
-    assert_drill_opens_whole_and_serves_as_a_baseline(dir, "0.11.0");
-    assert!(dir.text("merged/runbook.md").contains("acks=all"));
-}
-
-fn released_0_12_drill_opens_whole_and_serves_as_a_baseline(dir: &TestDir) {
-    assert_drill_opens_whole_and_serves_as_a_baseline(dir, "0.12.0");
-    assert!(dir.text("merged/runbook.md").contains("acks=all"));
+fn released_drills_open_whole_and_serve_as_baselines(dir: &TestDir) {
+    for_releases(dir, since("0.10.0"), assert_drill_opens_whole_and_serves_as_a_baseline);
 }
 
 fn assert_drill_opens_whole_and_serves_as_a_baseline(dir: &TestDir, version: &str) {
     unpack(dir, &release(version).files);
     dir.real("merge drill --out merged").ended(1).prints("Cure: acks=all");
-    assert_keeps_values(&stored(dir, "drill/drill.json"), &stored(dir, "merged/drill.json"));
+    assert_keeps_values(&dir.json("drill/drill.json"), &dir.json("merged/drill.json"));
     dir.real("report drill").ended(1);
     dir.real("lint drill/cured.toml").ended(0);
 
@@ -341,28 +280,24 @@ fn assert_drill_opens_whole_and_serves_as_a_baseline(dir: &TestDir, version: &st
     dir.real(&format!("{compared} --set topics.orders.replication_factor=1"))
         .ended(1)
         .prints("worse than the baseline");
+    if since("0.11.0").contains(&version) {
+        dir.text("merged/runbook.md").assert_contains("acks=all");
+    }
 }
 
-fn released_0_9_run_opens_whole_and_serves_as_a_baseline(dir: &TestDir) {
-    assert_run_opens_whole_and_serves_as_a_baseline(dir, "0.9.0");
-}
-
-fn released_0_10_run_opens_whole_and_serves_as_a_baseline(dir: &TestDir) {
-    assert_run_opens_whole_and_serves_as_a_baseline(dir, "0.10.0");
-}
-
-fn released_0_11_run_opens_whole_and_serves_as_a_baseline(dir: &TestDir) {
-    assert_run_opens_whole_and_its_counts_compare(dir, "0.11.0");
-}
-
-fn released_0_12_run_opens_whole_and_serves_as_a_baseline(dir: &TestDir) {
-    assert_run_opens_whole_and_its_counts_compare(dir, "0.12.0");
+fn released_runs_open_whole_and_serve_as_baselines(dir: &TestDir) {
+    for_releases(
+        dir,
+        &["0.9.0", "0.10.0"],
+        assert_run_opens_whole_and_serves_as_a_baseline,
+    );
+    for_releases(dir, since("0.11.0"), assert_run_opens_whole_and_its_counts_compare);
 }
 
 /// A later release may measure times and rates differently, and then does not compare them. Counts keep their meaning.
 fn assert_run_opens_whole_and_its_counts_compare(dir: &TestDir, version: &str) {
     assert_run_opens_whole(dir, version);
-    let selection = |folder: &str| stored(dir, &format!("{folder}/summary.json"))["selection"].take();
+    let selection = |folder: &str| dir.json(&format!("{folder}/summary.json"))["selection"].take();
     assert!(selection("seeds").is_string());
     assert_eq!(selection("seeds"), selection("merged"));
     dir.real("report seeds --no-plots").ended(0).prints("1 requirement met");
@@ -385,7 +320,7 @@ fn assert_run_opens_whole_and_its_counts_compare(dir: &TestDir, version: &str) {
     dir.real(&format!("{run} --out duplicating")).ended(1);
     let table = dir.text("duplicating/baseline.md");
     for count in ["duplicated in orders", "repeated in billing"] {
-        assert!(table.contains(&format!("**{count}**")), "{table}");
+        table.assert_contains(&format!("**{count}**"));
     }
 }
 
@@ -393,13 +328,12 @@ fn assert_run_opens_whole(dir: &TestDir, version: &str) {
     dir.draw_plots();
     unpack(dir, &release(version).files);
     dir.real("merge seeds --out merged --no-strict").ended(0);
-    let curves = |folder: &str| stored(dir, &format!("{folder}/curves.json"))["scenarios"].take();
+    let curves = |folder: &str| dir.json(&format!("{folder}/curves.json"))["scenarios"].take();
     let band = curves("seeds").as_object().unwrap().values().next().unwrap().clone();
     assert_eq!(band["trials"].as_array().unwrap().len(), 6);
     assert_keeps_values(&curves("seeds"), &curves("merged"));
-    let row = |folder: &str| stored(dir, &format!("{folder}/summary.json"))["scenarios"][0]["row"].take();
-    assert_eq!(row("seeds")["figures"].as_array().unwrap().len(), 6);
-    assert_keeps_values(&row("seeds"), &row("merged"));
+    assert_eq!(dir.first_row("seeds")["figures"].as_array().unwrap().len(), 6);
+    assert_keeps_values(&dir.first_row("seeds"), &dir.first_row("merged"));
 }
 
 fn assert_run_opens_whole_and_serves_as_a_baseline(dir: &TestDir, version: &str) {
@@ -412,61 +346,47 @@ fn assert_run_opens_whole_and_serves_as_a_baseline(dir: &TestDir, version: &str)
     dir.write("scenarios/dead-worker.toml", &DEAD_WORKER.replace("6000", "12000"));
     dir.real(&format!("{run} --out slower")).ended(1);
     let comparison = dir.text("slower/baseline.md");
-    assert!(comparison.contains("**processed p99**"), "{comparison}");
-    assert!(
-        comparison.contains(&format!("recovery is not compared: the baseline is from {version}")),
-        "{comparison}"
-    );
-    assert!(
-        dir.text("slower/dead-worker/baseline.svg")
-            .contains("baseline: 6 seeds")
-    );
+    comparison.assert_contains("**processed p99**");
+    comparison.assert_contains(&format!("recovery is not compared: the baseline is from {version}"));
+    dir.text("slower/dead-worker/baseline.svg")
+        .assert_contains("baseline: 6 seeds");
 }
 
-/// `explained` is the folder of the trial that `trial why` explained. Since 0.11.0, that is the shrunk trial.
-fn assert_files_open_whole(dir: &TestDir, version: &str, explained: &str) {
+fn released_files_open_whole(dir: &TestDir) {
+    for_releases(dir, &[&["0.6.0"], since("0.8.0")].concat(), assert_files_open_whole);
+}
+
+fn assert_files_open_whole(dir: &TestDir, version: &str) {
+    // Since 0.11.0, `trial why` explains the shrunk trial.
+    let explains_shrunk = since("0.11.0").contains(&version);
+    let explained = format!("why/duplicates/0{}", if explains_shrunk { "/shrunk" } else { "" });
     unpack(dir, &release(version).files);
     for (folder, parts) in [
         ("run/duplicates/0", &["timeline"][..]),
         ("shrink/duplicates/0", &["timeline", "diagnosis"]),
-        (explained, &["timeline", "diagnosis"]),
+        (&explained, &["timeline", "diagnosis"]),
         ("exec/empty/0", &["timeline"]),
     ] {
         assert_opens_fully(dir, folder, parts);
     }
     dir.real("merge run --out merged").ended(1);
-    let row = |folder: &str| stored(dir, &format!("{folder}/summary.json"))["scenarios"][0]["row"].take();
-    assert_eq!(row("run")["verdict"], "violation");
-    assert_keeps_values(&row("run"), &row("merged"));
-}
-
-fn released_0_7_recording_in_virtual_time_keeps_its_verdict(dir: &TestDir) {
-    assert_recording_keeps_its_verdict(dir, "0.7.0");
-}
-
-fn released_0_8_recording_in_virtual_time_keeps_its_verdict(dir: &TestDir) {
-    assert_recording_keeps_its_verdict(dir, "0.8.0");
-}
-
-fn released_0_9_recording_in_virtual_time_keeps_its_verdict(dir: &TestDir) {
-    assert_recording_keeps_its_verdict(dir, "0.9.0");
-}
-
-fn released_0_10_recording_in_virtual_time_keeps_its_verdict(dir: &TestDir) {
-    assert_recording_keeps_its_verdict(dir, "0.10.0");
-}
-
-fn released_0_11_recording_in_virtual_time_keeps_its_verdict(dir: &TestDir) {
-    assert_recording_keeps_its_verdict(dir, "0.11.0");
-}
-
-fn released_0_12_recording_in_virtual_time_keeps_its_verdict(dir: &TestDir) {
-    assert_recording_keeps_its_verdict(dir, "0.12.0");
+    assert_eq!(dir.first_row("run")["verdict"], "violation");
+    assert_keeps_values(&dir.first_row("run"), &dir.first_row("merged"));
+    if explains_shrunk {
+        assert_opens_fully(dir, "why/duplicates/0", &["timeline"]);
+    }
+    if version != "0.6.0" {
+        assert_opens_fully(dir, "share/queue/0", &["timeline"]);
+    }
+    if version == "0.8.0" {
+        let acls = dir.real("acls share").ended(0);
+        acls.prints(r#"{ user = "billing", allow = ["Read"], group = "billing" }"#);
+    }
 }
 
 fn released_recordings_with_a_database_keep_their_findings(dir: &TestDir) {
     // Databases were added in 0.8.0.
-    for version in &VERSIONS[2..] {
+    for version in since("0.8.0") {
         let folder = format!("database-{version}");
         fs::create_dir(dir.0.join(&folder)).unwrap();
         for file in fs::read_dir(archive(version).with_file_name(&folder)).unwrap() {
@@ -481,7 +401,7 @@ fn released_recordings_with_a_database_keep_their_findings(dir: &TestDir) {
             .prints("duplicate-output");
         let line = &output.json()[0];
         assert_eq!(line["verdict"], "violation");
-        assert_eq!(line["digest"], stored(dir, &format!("{folder}/record.json"))["digest"]);
+        assert_eq!(line["digest"], dir.json(&format!("{folder}/record.json"))["digest"]);
         output.ended(if line["repeated"] == false { 3 } else { 1 });
 
         // Add more programs than the recording has clients for.
@@ -494,6 +414,10 @@ fn released_recordings_with_a_database_keep_their_findings(dir: &TestDir) {
     }
 }
 
+fn released_recordings_in_virtual_time_keep_their_verdicts(dir: &TestDir) {
+    for_releases(dir, since("0.7.0"), assert_recording_keeps_its_verdict);
+}
+
 fn assert_recording_keeps_its_verdict(dir: &TestDir, version: &str) {
     let release = release(version);
     unpack(dir, &release.service_files);
@@ -502,54 +426,14 @@ fn assert_recording_keeps_its_verdict(dir: &TestDir, version: &str) {
     let output = dir.real(&format!("replay {SERVICE_TRIAL} --json"));
     let line = &output.json()[0];
     assert_eq!(line["verdict"], "violation");
-    assert_eq!(line["digest"], stored(dir, "virtual/line.json")["digest"]);
+    assert_eq!(line["digest"], dir.json("virtual/line.json")["digest"]);
     // A build that simulates differently shows the stored verdict, and says so with its exit code.
     output.ended(if line["repeated"] == false { 3 } else { 1 });
 }
 
 #[cfg(virtual_time)]
-fn released_0_7_hunt_with_derived_faults_resumes(dir: &TestDir) {
-    assert_hunt_resumes(dir, "0.7.0");
-}
-
-#[cfg(virtual_time)]
-fn released_0_8_hunt_with_derived_faults_resumes(dir: &TestDir) {
-    assert_hunt_resumes(dir, "0.8.0");
-}
-
-#[cfg(virtual_time)]
-fn released_0_9_hunt_with_derived_faults_resumes(dir: &TestDir) {
-    assert_hunt_resumes(dir, "0.9.0");
-}
-
-#[cfg(virtual_time)]
-fn released_0_10_hunt_with_derived_faults_resumes(dir: &TestDir) {
-    assert_hunt_resumes(dir, "0.10.0");
-}
-
-#[cfg(virtual_time)]
-fn released_0_11_hunt_with_derived_faults_resumes(dir: &TestDir) {
-    assert_hunt_resumes(dir, "0.11.0");
-}
-
-#[cfg(virtual_time)]
-fn released_0_12_hunt_with_derived_faults_resumes(dir: &TestDir) {
-    assert_hunt_resumes(dir, "0.12.0");
-}
-
-#[cfg(virtual_time)]
-fn released_0_10_known_findings_are_still_accepted(dir: &TestDir) {
-    assert_known_findings_are_accepted(dir, "0.10.0");
-}
-
-#[cfg(virtual_time)]
-fn released_0_11_known_findings_are_still_accepted(dir: &TestDir) {
-    assert_known_findings_are_accepted(dir, "0.11.0");
-}
-
-#[cfg(virtual_time)]
-fn released_0_12_known_findings_are_still_accepted(dir: &TestDir) {
-    assert_known_findings_are_accepted(dir, "0.12.0");
+fn released_known_findings_are_still_accepted(dir: &TestDir) {
+    for_releases(dir, since("0.10.0"), assert_known_findings_are_accepted);
 }
 
 #[cfg(virtual_time)]
@@ -565,6 +449,11 @@ fn assert_known_findings_are_accepted(dir: &TestDir, version: &str) {
 }
 
 #[cfg(virtual_time)]
+fn released_hunts_with_derived_faults_resume(dir: &TestDir) {
+    for_releases(dir, since("0.7.0"), assert_hunt_resumes);
+}
+
+#[cfg(virtual_time)]
 fn assert_hunt_resumes(dir: &TestDir, version: &str) {
     write_service(dir);
     unpack(
@@ -574,7 +463,7 @@ fn assert_hunt_resumes(dir: &TestDir, version: &str) {
     let load = || sim_hunt::Corpus::load(&dir.0.join("derived")).unwrap();
     let before = load();
     let finding = before.scenarios["commits-early"].findings.values().next().unwrap();
-    assert!(finding.scenario.contains("[[faults]]"), "{}", finding.scenario);
+    finding.scenario.assert_contains("[[faults]]");
 
     dir.real(&format!("{SERVICE_HUNT} --trials 1"))
         .ended(1)

@@ -3,6 +3,8 @@
 use std::fs;
 use std::path::Path;
 
+use tests::text::AssertText as _;
+
 use crate::Test;
 use crate::test_dir::{CommandOutput, TestDir};
 
@@ -43,11 +45,7 @@ fn seeds_come_from_flags_then_the_environment_then_the_file(dir: &TestDir) {
         [0xa7af_3365_0fde_95ed]
     );
     let wrong = CommandOutput::by(dir.command("run scenarios").env("TRIAL_SEED", "today")).ended(64);
-    assert!(
-        wrong.err.contains("TRIAL_SEED is `today`, but a seed is"),
-        "{}",
-        wrong.err
-    );
+    wrong.prints_err("TRIAL_SEED is `today`, but a seed is");
     let replay = CommandOutput::by(dir.command("replay scenarios/a.toml --json").env("TRIAL_SEED", "9"));
     assert_eq!(replay.ended(0).json()[0]["seed"], 9);
 }
@@ -109,11 +107,7 @@ fn a_printed_command_says_reproduced_only_of_the_same_trial(dir: &TestDir) {
         .real("run refunds.toml --seeds 0..2 --out out --junit out/junit.xml")
         .ended(1);
     let printed = run.last_line();
-    let digest = dir
-        .text("out/refunds/0/record.json")
-        .parse::<serde_json::Value>()
-        .unwrap()["digest"]
-        .take();
+    let digest = dir.json("out/refunds/0/record.json")["digest"].take();
     let flag = format!("--seed 0 --digest {}", digest.as_str().unwrap());
     assert_eq!(printed, format!("trial replay refunds.toml {flag}"));
     for file in [
@@ -135,7 +129,7 @@ fn a_printed_command_says_reproduced_only_of_the_same_trial(dir: &TestDir) {
     let other = dir.real(&format!("{kept} --set forbid=[] --set at_most.acknowledged=1"));
     let other = other.ended(1);
     let other = other.prints("at_most: acknowledged").prints(digest.as_str().unwrap());
-    assert!(!other.out.contains("reproduced"), "{}", other.out);
+    other.out.assert_lacks("reproduced");
 
     dir.write("refunds.toml", &REFUNDS.replace("rate = 15", "rate = 14"));
     let edited = dir.real(replay).ended(1);
@@ -166,7 +160,7 @@ fn a_replay_leads_with_the_forbidden_finding_and_its_fault(dir: &TestDir) {
         assert!(first.contains(words), "no `{words}` in\n{first}");
     }
     dir.write("refunds.toml", &REFUNDS.replace("forbid = [\"skipped\"]", ""));
-    assert!(!dir.real("replay refunds.toml --seed 0").out.contains("(forbidden"));
+    dir.real("replay refunds.toml --seed 0").out.assert_lacks("(forbidden");
 }
 
 fn a_kept_trial_with_another_digest_gets_a_warning(dir: &TestDir) {
@@ -176,8 +170,8 @@ fn a_kept_trial_with_another_digest_gets_a_warning(dir: &TestDir) {
         dir.real(&format!("replay out/a/0/scenario.toml --seed {seed} --json"))
             .ended(0)
     };
-    assert!(!replay(0).err.contains("kept trial"));
-    assert!(!replay(1).err.contains("kept trial"));
+    replay(0).err.assert_lacks("kept trial");
+    replay(1).err.assert_lacks("kept trial");
 
     let file = dir.0.join("out/a/0/record.json");
     let mut record = reports::record::load(&file).unwrap();
@@ -218,36 +212,21 @@ fn replay_follows_a_node_or_a_partition(dir: &TestDir) {
     assert_eq!(steps("--follow orders/1"), ["4"]);
     assert_eq!(steps("--follow app/1"), ["5"]);
     let followed = CommandOutput::by(dir.command("replay scenarios/a.toml --seed 1 --follow").arg("broker 2")).ended(0);
-    assert!(
-        followed
-            .out
-            .contains("       2         0.1s broker 2: Appended { partition: orders/0 }\n"),
-        "{}",
-        followed.out
-    );
-    assert!(!followed.out.contains("broker 1:"), "{}", followed.out);
+    followed.prints_out("       2         0.1s broker 2: Appended { partition: orders/0 }\n");
+    followed.out.assert_lacks("broker 1:");
     let mut client = dir.command("replay scenarios/a.toml --seed 1 --follow");
     let followed = CommandOutput::by(client.arg("client app/1")).ended(0);
-    assert!(
-        followed.out.contains("       5         0.1s client app/1: sends\n"),
-        "{}",
-        followed.out
-    );
+    followed.prints_out("       5         0.1s client app/1: sends\n");
     let output = dir.trial("replay scenarios/a.toml --seed 1 --follow order/0").ended(64);
-    assert!(output.err.contains("hint: did you mean `orders/0`?"), "{}", output.err);
+    output.prints_err("hint: did you mean `orders/0`?");
 }
 
 fn a_trial_in_a_subfolder_is_the_same_in_a_second_process(dir: &TestDir) {
-    dir.write(
-        "suite/orders/idle.toml",
-        "duration = '1s'\ntopics = [{ name = 'orders' }]",
-    );
+    let scenario = "duration = '1s'\ntopics = [{ name = 'orders' }]";
+    dir.write("suite/orders/idle.toml", scenario);
     let output = dir.real("run suite --seeds 0..60 --out out").ended(0);
     let printed = output.out + &output.err;
-    assert!(
-        printed.contains("compared with the same in a second process"),
-        "{printed}"
-    );
+    printed.assert_contains("compared with the same in a second process");
 }
 
 fn one_seed_with_two_runs_is_reported(dir: &TestDir) {
@@ -255,23 +234,13 @@ fn one_seed_with_two_runs_is_reported(dir: &TestDir) {
     dir.scenario("by-process", "differs-by-process", "");
     dir.scenario("by-call", "differs-by-call loses", "");
     let output = dir.trial("replay scenarios/steady.toml --seed 3 --verify").ended(1);
-    assert!(
-        output
-            .out
-            .contains("verified: a second process gave the same 1,003 events"),
-        "{}",
-        output.out
-    );
+    output.prints_out("verified: a second process gave the same 1,003 events");
     let output = dir.trial("replay scenarios/by-process.toml --seed 3 --verify").ended(3);
-    assert!(output.out.contains("not deterministic: digest"), "{}", output.out);
+    output.prints_out("not deterministic: digest");
     // A failing trial is run a second time to write its record, which also exposes nondeterminism.
     dir.trial("run scenarios/steady.toml --seeds 1..2").ended(1);
     let output = dir.trial("run scenarios/by-call.toml --jobs 1").ended(3);
-    assert!(
-        output.err.contains("by-call, seed 1 is not deterministic: digest"),
-        "{}",
-        output.err
-    );
+    output.prints_err("by-call, seed 1 is not deterministic: digest");
 }
 
 /// Every line of a trace is an event, and `--follow` finds a client's events as either `app/1` or `client app/1`.
@@ -304,8 +273,7 @@ fn the_real_trial_is_the_same_in_two_processes(dir: &TestDir) {
         "scenarios/real.toml",
         &fs::read_to_string(shipped).expect("a shipped scenario"),
     );
-    let mut command = dir.command("replay scenarios/real.toml --seed 7 --verify");
-    let output = CommandOutput::by(command.env("TRIAL_STAND_IN", "real"));
+    let output = dir.real("replay scenarios/real.toml --seed 7 --verify");
     assert!(
         output.out.contains("verified: a second process gave the same"),
         "{}\n{}",

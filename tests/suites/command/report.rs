@@ -30,10 +30,6 @@ consumers = [{ name = "reader", topic = "orders" }]
 faults = [{ at = "2s", for = "1s", kill = "broker 2" }]
 "#;
 
-fn read(dir: &TestDir, path: &str) -> String {
-    fs::read_to_string(dir.0.join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
-}
-
 /// Copies a file below `tests/suites` into the test's folder.
 fn restore(dir: &TestDir, fixture: &str, to: &str) {
     let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("suites").join(fixture);
@@ -100,10 +96,9 @@ fn the_report_of_a_liveness_failure_shows_where_progress_stopped(dir: &TestDir) 
 
 fn a_missed_measure_is_drawn_with_the_values_that_were_judged(dir: &TestDir) {
     dir.draw_plots();
-    dir.draw_plots();
     dir.write("missed.toml", include_str!("../../browser/missed.toml"));
     dir.real("run missed.toml --seed 0 --out out").ended(1);
-    let record = reports::record::load(&dir.0.join("out/missed/0/record.json")).expect("it was kept");
+    let record = dir.record("out/missed/0/record.json");
     let misses: Vec<_> = record.misses().collect();
     let [lag, latency, rate, count] = misses[..] else {
         panic!("{misses:?}")
@@ -114,14 +109,14 @@ fn a_missed_measure_is_drawn_with_the_values_that_were_judged(dir: &TestDir) {
     }
     assert!((16.0..17.0).contains(&latency.1.at), "the pause ends at 16 s");
     assert_eq!(count.1.points.last().map(|(_, total)| *total), count.0.value);
-    assert!(read(dir, "out/missed/0/measure-1.svg").contains("bound: below 50"));
+    assert!(dir.text("out/missed/0/measure-1.svg").contains("bound: below 50"));
     assert!(!dir.0.join("out/missed/0/measure-2.svg").exists(), "it was met");
-    assert!(read(dir, "out/index.html").contains("lag over time"));
+    assert!(dir.text("out/index.html").contains("lag over time"));
 }
 
 fn reports_have_the_same_bytes_wherever_and_whenever_they_are_drawn(dir: &TestDir) {
     dir.write("scenarios/small.toml", SMALL);
-    let pages = |out: &str| ["index.html", "small/0/report.html"].map(|page| read(dir, &format!("{out}/{page}")));
+    let pages = |out: &str| ["index.html", "small/0/report.html"].map(|page| dir.text(&format!("{out}/{page}")));
     dir.real("run scenarios --seed 0 --out one").ended(0);
     dir.real("run scenarios --seed 0 --out deeper/two").ended(0);
     let first = pages("one");
@@ -140,9 +135,7 @@ fn reports_have_the_same_bytes_wherever_and_whenever_they_are_drawn(dir: &TestDi
     assert!(first == pages("one"));
     let report = Report::read(&dir.0.join("one/small/0"));
     assert_eq!(report.each("links", "href")[0], "../../index.html");
-    let digest = reports::record::load(&dir.0.join("one/small/0/record.json"))
-        .unwrap()
-        .digest;
+    let digest = dir.record("one/small/0/record.json").digest;
     assert_eq!(
         report.each("commands", "command"),
         [format!("trial replay scenario.toml --seed 0 --digest {digest}")]
@@ -156,7 +149,7 @@ fn a_report_shows_its_diagnosis_and_links_to_the_shrunk_trial(dir: &TestDir) {
     });
     dir.scenario("bad", "loses/1", "");
     dir.trial("run scenarios --seed 0 --out out").ended(1);
-    dir.write("out/bad/0/shrunk/record.json", &read(dir, "out/bad/0/record.json"));
+    dir.write("out/bad/0/shrunk/record.json", &dir.text("out/bad/0/record.json"));
     for (folder, is_shrunk) in [("out/bad/0", false), ("out/bad/0/shrunk", true)] {
         let diagnosis = json!({ "format": 1, "signature": "", "shrunk": shrunk, "is_shrunk": is_shrunk });
         dir.write(&format!("{folder}/diagnosis.json"), &diagnosis.to_string());
@@ -171,7 +164,7 @@ fn a_report_shows_its_diagnosis_and_links_to_the_shrunk_trial(dir: &TestDir) {
         small.each("links", "href")[..2],
         ["../../../index.html", "../report.html"]
     );
-    assert!(read(dir, "out/index.html").contains("href=\"bad/0/shrunk/report.html\""));
+    assert!(dir.text("out/index.html").contains("href=\"bad/0/shrunk/report.html\""));
 }
 
 fn users_text_stays_text_in_reports(dir: &TestDir) {
@@ -179,10 +172,10 @@ fn users_text_stays_text_in_reports(dir: &TestDir) {
     dir.scenario(name, "loses/1", &format!("compare = \"{text}\""));
     dir.scenario("other", "loses/1", "");
     dir.trial("run scenarios --seed 0 --out out").ended(1);
-    let index = read(dir, "out/index.html");
+    let index = dir.text("out/index.html");
     let folder = reports::escape::file_name(name);
     assert!(index.contains("&lt;b&gt;#?") && index.contains("href=\"%253Cb%253E%23%253F%27%25/0/report.html\""));
-    let page = read(dir, &format!("out/{folder}/0/report.html"));
+    let page = dir.text(&format!("out/{folder}/0/report.html"));
     assert!(!index.contains("<b>") && !page.contains("<b>") && !page.contains("<!--"));
     let report = Report::read(&dir.0.join("out").join(folder).join("0"));
     assert_eq!(report.0["scenario"], name);
@@ -199,9 +192,12 @@ fn the_index_of_a_report_lists_signatures_also_after_a_merge(dir: &TestDir) {
     dir.trial("run scenarios --seeds 0..4 --out a").ended(1);
     dir.trial("run scenarios --seeds 4..10 --out b").ended(1);
     let output = dir.trial("merge a b --out both").ended(1);
-    assert!(output.out.contains("all results: both/index.html\n"), "{}", output.out);
-    assert!(read(dir, "b/index.html").contains("<a href=\"bad/4/report.html\">bad, seed 4</a>"));
-    let index = read(dir, "both/index.html");
+    output.prints_out("all results: both/index.html\n");
+    assert!(
+        dir.text("b/index.html")
+            .contains("<a href=\"bad/4/report.html\">bad, seed 4</a>")
+    );
+    let index = dir.text("both/index.html");
     for shown in [
         "<h1>1 of 2 scenarios failed</h1>",
         "<strong>lost-write: the only copy died</strong>",
@@ -217,15 +213,18 @@ fn report_draws_the_files_of_earlier_releases(dir: &TestDir) {
     restore(dir, "stored/data/record-lossy.json", "run/lossy/0/record.json");
     restore(dir, "stored/data/record-calm.json", "run/calm/0/record.json");
     let output = dir.trial("report run --csv --perfetto --no-strict").ended(0);
-    assert!(output.out.contains("2 trials stored without events"), "{}", output.out);
+    output.prints_out("2 trials stored without events");
     let report = Report::read(&dir.0.join("run/lossy/0"));
     assert!(report.0["timeline"].is_null() && report.0["missing"][0].to_string().contains("no timeline.json"));
     assert!(!list(&report.0["findings"]).is_empty() && !list(&report.0["series"]).is_empty());
-    assert!(read(dir, "run/index.html").contains("<a href=\"lossy/0/report.html\">lossy, seed 0</a>"));
+    assert!(
+        dir.text("run/index.html")
+            .contains("<a href=\"lossy/0/report.html\">lossy, seed 0</a>")
+    );
 
     restore(dir, "stored/data/merged/summary.json", "merged/summary.json");
     dir.trial("report merged").ended(1);
-    assert!(read(dir, "merged/index.html").contains("<h2>Failures</h2>"));
+    assert!(dir.text("merged/index.html").contains("<h2>Failures</h2>"));
 
     restore(dir, "command/data/timeline-1.json", "run/calm/0/timeline.json");
     let output = dir.trial("report run/calm/0 --no-strict").ended(0);
@@ -234,7 +233,7 @@ fn report_draws_the_files_of_earlier_releases(dir: &TestDir) {
 
     restore(dir, "command/data/timeline-1-picture.json", "run/calm/0/timeline.json");
     dir.trial("report run/calm/0 --no-strict").ended(0);
-    let stored: Value = serde_json::from_str(&read(dir, "run/calm/0/timeline.json")).expect("JSON");
+    let stored = dir.json("run/calm/0/timeline.json");
     let drawn = &Report::read(&dir.0.join("run/calm/0")).0["timeline"]["picture"];
     assert!(
         !list(&drawn["values"]).is_empty() && !list(&drawn["cuts"]).is_empty() && !list(&drawn["marks"]).is_empty()
@@ -243,7 +242,7 @@ fn report_draws_the_files_of_earlier_releases(dir: &TestDir) {
 
     restore(dir, "command/data/diagnosis-1.json", "run/calm/0/diagnosis.json");
     dir.trial("report run/calm/0 --no-strict").ended(0);
-    let stored: Value = serde_json::from_str(&read(dir, "run/calm/0/diagnosis.json")).expect("JSON");
+    let stored = dir.json("run/calm/0/diagnosis.json");
     assert_eq!(Report::read(&dir.0.join("run/calm/0")).0["diagnosis"], stored);
 }
 
@@ -251,9 +250,9 @@ fn report_exports_series_and_a_trace(dir: &TestDir) {
     dir.write("scenarios/small.toml", SMALL);
     dir.real("replay scenarios/small.toml --seed 0 --out out").ended(0);
     dir.trial("report out/small/0 --csv --perfetto").ended(0);
-    let record = reports::record::load(&dir.0.join("out/small/0/record.json")).expect("a record");
+    let record = dir.record("out/small/0/record.json");
 
-    let csv = read(dir, "out/small/0/series.csv");
+    let csv = dir.text("out/small/0/series.csv");
     let rows: Vec<Vec<&str>> = csv.lines().map(|line| line.split(',').collect()).collect();
     assert_eq!(rows[0][..2], ["seconds", "\"throughput: produced (records/s)\""]);
     assert!(
@@ -265,7 +264,7 @@ fn report_exports_series_and_a_trace(dir: &TestDir) {
     let rates = rows[1..].iter().map(|row| row[1].parse::<f64>().expect("a rate"));
     assert_eq!(rates.collect::<Vec<_>>(), record.throughput.produced);
 
-    let trace: Value = serde_json::from_str(&read(dir, "out/small/0/trace.json")).expect("JSON");
+    let trace = dir.json("out/small/0/trace.json");
     let events = list(&trace["traceEvents"]);
     let of = |phase: &'static str| events.iter().filter(move |event| event["ph"] == phase);
     let broker = of("M")
@@ -282,15 +281,12 @@ fn report_exports_series_and_a_trace(dir: &TestDir) {
 }
 
 fn report_names_what_it_cannot_read_and_draws_the_rest(dir: &TestDir) {
-    assert!(
-        dir.trial("report")
-            .ended(64)
-            .err
-            .contains("trial-runs/latest is not a folder")
-    );
-    assert!(dir.trial("report scenarios").ended(4).err.contains("no stored run"));
+    dir.trial("report")
+        .ended(64)
+        .prints_err("trial-runs/latest is not a folder");
+    dir.trial("report scenarios").ended(4).prints_err("no stored run");
     restore(dir, "command/data/timeline-1.json", "timeline.json");
-    let mut short: Value = serde_json::from_str(&read(dir, "timeline.json")).expect("JSON");
+    let mut short = dir.json("timeline.json");
     short["strings"] = json!([]);
     for (file, text, error) in [
         ("record.json", "{", "it is not JSON"),
@@ -303,12 +299,9 @@ fn report_names_what_it_cannot_read_and_draws_the_rest(dir: &TestDir) {
         restore(dir, "stored/data/record-lossy.json", "run/lossy/0/record.json");
         dir.write(&format!("run/calm/0/{file}"), text);
         let output = dir.trial("report run --perfetto").ended(64);
-        assert!(output.err.contains(&format!("run/calm/0/{file}: ")), "{}", output.err);
-        assert!(
-            output.err.contains(error) && output.err.contains("hint: "),
-            "{}",
-            output.err
-        );
+        output.prints_err(&format!("run/calm/0/{file}: "));
+        output.prints_err(error);
+        output.prints_err("hint: ");
         assert!(dir.0.join("run/lossy/0/report.html").is_file());
     }
 }

@@ -1,6 +1,7 @@
 //! Tests of how each output reports requirements, and of `--no-strict` in each subcommand.
 
 use serde_json::{Value, json};
+use tests::text::AssertText as _;
 
 use crate::Test;
 use crate::test_dir::TestDir;
@@ -39,10 +40,6 @@ services = [{ name = "db", latency = "50ms" }]
 workers = [{ name = "admit", topics = ["queue"], service = "db", commit = "async-pool" }]
 "#;
 
-fn stored(dir: &TestDir, path: &str) -> Value {
-    serde_json::from_str(&dir.text(path)).expect("JSON")
-}
-
 fn every_output_says_what_was_not_checked(dir: &TestDir) {
     dir.write("a.toml", &format!("forbid = ['lost', 'skipped']\n{UNREAD}"));
     let reason = "the scenario has no consumer or worker; add one";
@@ -57,28 +54,18 @@ fn every_output_says_what_was_not_checked(dir: &TestDir) {
     let output = dir.real("run a.toml --out out --junit junit.xml --no-strict").ended(0);
     output.prints(&format!("not checked: a: forbid skipped: {reason}"));
     assert_eq!(output.last_line(), "passed; 1 requirement not checked");
-    let summary = stored(dir, "out/summary.json");
-    let (row, record) = (&summary["scenarios"][0]["row"], stored(dir, "out/a/0/record.json"));
+    let summary = dir.json("out/summary.json");
+    let (row, record) = (&summary["scenarios"][0]["row"], dir.json("out/a/0/record.json"));
     assert_eq!(row["requirements"], expected(3, row));
     assert_eq!(record["requirements"], expected(1, &record));
     let junit = dir.text("junit.xml");
-    assert!(
-        junit.contains(&format!("<skipped message=\"not checked: {reason}\"")),
-        "{junit}"
-    );
-    assert!(
-        junit.contains("met: forbid lost") && !junit.contains("<failure"),
-        "{junit}"
-    );
+    junit.assert_contains(&format!("<skipped message=\"not checked: {reason}\""));
+    junit.assert_contains("met: forbid lost");
+    junit.assert_lacks("<failure");
     let page = dir.text("out/summary.md");
-    assert!(
-        page.starts_with("## trial: 1 scenario as expected; 1 requirement not checked"),
-        "{page}"
-    );
-    assert!(
-        page.contains("1 met, 0 missed, 1 not checked") && page.contains(reason),
-        "{page}"
-    );
+    page.assert_starts_with("## trial: 1 scenario as expected; 1 requirement not checked");
+    page.assert_contains("1 met, 0 missed, 1 not checked");
+    page.assert_contains(reason);
     for file in ["out/index.html", "out/a/0/report.html"] {
         assert!(dir.text(file).contains(reason), "{file}");
     }
@@ -118,7 +105,7 @@ fn a_forbidden_count_is_replayed_shrunk_explained_and_hunted(dir: &TestDir) {
     ] {
         dir.real(command).ended(exit).prints("forbid: out-of-order");
     }
-    assert!(dir.text("small/a/0/shrunk/scenario.toml").contains("async-pool"));
+    dir.text("small/a/0/shrunk/scenario.toml").assert_contains("async-pool");
 }
 
 fn hints_lead_to_a_requirement_that_works(dir: &TestDir) {
@@ -167,7 +154,7 @@ fn a_resumed_sweep_remembers_what_was_not_checked(dir: &TestDir) {
     let sweep = "run a.toml --seeds 0..3 --jobs 1 --out out";
     dir.real(&format!("{sweep} --fail-fast")).ended(1);
     dir.real(sweep).ended(1).prints("1 trial skipped");
-    let summary = stored(dir, "out/summary.json");
+    let summary = dir.json("out/summary.json");
     let skipped = &summary["scenarios"][0]["row"]["requirements"][1];
     assert_eq!(
         (&skipped["status"], &skipped["trials"]),
@@ -218,14 +205,12 @@ fn a_baseline_names_the_counts_that_this_run_lacks(dir: &TestDir) {
 }
 
 fn failed_sends_are_not_checked_from_the_wire(dir: &TestDir) {
-    dir.write(
-        "a.toml",
-        &format!("{UNREAD}measures = [{{ that = 'failed()', below = 1 }}]"),
-    );
+    let scenario = format!("{UNREAD}measures = [{{ that = 'failed()', below = 1 }}]");
+    dir.write("a.toml", &scenario);
     dir.real("run a.toml --seed 0").ended(0);
     let output = dir.real("run a.toml --seed 0 --set evidence=wire").ended(2);
     output.prints("the wire does not show the sends that fail");
-    assert!(!output.out.contains("met in"), "{}", output.out);
+    output.out.assert_lacks("met in");
 }
 
 fn a_baseline_fails_a_group_that_stops_reading_a_topic(dir: &TestDir) {
@@ -238,10 +223,8 @@ fn a_baseline_fails_a_group_that_stops_reading_a_topic(dir: &TestDir) {
     dir.real("run a.toml --out base").ended(0);
     dir.real("run a.toml --seeds 3..6 --out change --baseline base")
         .ended(0);
-    dir.write(
-        "a.toml",
-        &scenario.replace(r#"["orders", "refunds"]"#, r#"["refunds"]"#),
-    );
+    let text = scenario.replace(r#"["orders", "refunds"]"#, r#"["refunds"]"#);
+    dir.write("a.toml", &text);
     let output = dir.real("run a.toml --out change --baseline base").ended(1);
     output.prints("throughput in billing");
     dir.real("report change").ended(1);
@@ -294,8 +277,8 @@ fn a_skipped_scenario_is_not_checked(dir: &TestDir) {
         assert_eq!(output.prints(reason).last_line(), "passed; 1 requirement not checked");
         dir.trial(subcommand).ended(2);
     }
-    assert!(dir.text("junit.xml").contains("<skipped"));
-    assert_eq!(stored(dir, "out/summary.json")["not_run"][0]["name"], "real");
+    dir.text("junit.xml").assert_contains("<skipped");
+    assert_eq!(dir.json("out/summary.json")["not_run"][0]["name"], "real");
     dir.trial("run scenarios -E !real").ended(0);
 }
 
@@ -327,7 +310,7 @@ fn a_drill_judges_counts_and_names_what_it_did_not_try(dir: &TestDir) {
         "passed: no loss and no lasting outage in 0 single failures; 2 requirements not checked"
     );
     assert_eq!(dir.text("junit.xml").matches("<skipped").count(), 2);
-    assert!(dir.text("out/drill.md").contains("2 requirements not checked"));
+    dir.text("out/drill.md").assert_contains("2 requirements not checked");
     for command in [&format!("{drill},zone-crash"), "merge out", "report out"] {
         dir.real(command).ended(2);
     }

@@ -37,7 +37,7 @@ fn a_passing_run_keeps_each_scenarios_first_trial(dir: &TestDir) {
     dir.scenario("a/one", "nothing", "");
     dir.scenario("two", "nothing", "seeds = \"5..9\"");
     let output = dir.trial("run scenarios").ended(0);
-    assert!(output.out.contains("2 scenarios, 7 trials · 2 pass"), "{}", output.out);
+    output.prints_out("2 scenarios, 7 trials · 2 pass");
     let mut expected = Vec::new();
     for trial in ["a/one/0", "two/5"] {
         for file in [
@@ -56,7 +56,7 @@ fn a_passing_run_keeps_each_scenarios_first_trial(dir: &TestDir) {
     expected.push("trial-runs/latest ->".to_owned());
     expected.sort();
     assert_eq!(dir.files(), expected);
-    let record = reports::record::load(&dir.0.join("trial-runs/latest/two/5/record.json")).expect("a record");
+    let record = dir.record("trial-runs/latest/two/5/record.json");
     assert_eq!((record.scenario.as_str(), record.seed), ("two", 5));
     // The next run gets a folder of its own, and `latest` moves to it.
     dir.trial("run scenarios/two.toml --seed 7").ended(0);
@@ -75,13 +75,7 @@ fn a_failing_run_ends_with_the_command_that_replays_it(dir: &TestDir) {
         .expect("the command")
         .to_owned();
     let again = dir.trial(&arguments).ended(1);
-    assert!(
-        again
-            .out
-            .contains("violation reproduced: lost-write: the only copy died"),
-        "{}",
-        again.out
-    );
+    again.prints_out("violation reproduced: lost-write: the only copy died");
     assert!(
         again.out.contains("broker 1 died"),
         "the witness is printed: {}",
@@ -100,10 +94,8 @@ fn a_failing_run_ends_with_the_command_that_replays_it(dir: &TestDir) {
         assert!(!dir.0.join(format!("trial-runs/latest/bad/{seed}")).exists(), "{seed}");
     }
     // A path that a shell would split is quoted.
-    dir.write(
-        "scenarios/two words.toml",
-        &fs::read_to_string(dir.0.join("scenarios/bad.toml")).expect("a file"),
-    );
+    let scenario = dir.text("scenarios/bad.toml");
+    dir.write("scenarios/two words.toml", &scenario);
     let output = CommandOutput::by(dir.command("run --seed 2").arg("scenarios/two words.toml")).ended(1);
     assert_eq!(
         output.last_command(),
@@ -203,13 +195,7 @@ fn expected_anomalies_must_be_found_and_others_not(dir: &TestDir) {
     // A scenario may forbid an anomaly that Kafka's contract allows.
     dir.scenario("strict", "may-lose/3", "seeds = \"1..5\"\nforbid = [\"lost-write\"]");
     let output = dir.trial("run scenarios/strict.toml").ended(1);
-    assert!(
-        output
-            .out
-            .contains("uid 3 is gone; the contract allows it, and the scenario forbids it"),
-        "{}",
-        output.out
-    );
+    output.prints_out("uid 3 is gone; the contract allows it, and the scenario forbids it");
     assert_eq!(output.last_command(), "trial replay scenarios/strict.toml --seed 3");
     assert_eq!(
         dir.trial("run scenarios/missing.toml").last_line(),
@@ -242,7 +228,7 @@ fn bounds_hold_in_each_trial(dir: &TestDir) {
             .ended(1)
             .normalized()
     );
-    let record = reports::record::load(&dir.0.join("trial-runs/latest/some/1/record.json")).expect("a record");
+    let record = dir.record("trial-runs/latest/some/1/record.json");
     assert_eq!(record.verdict.as_str(), "missed");
 }
 
@@ -253,10 +239,7 @@ fn measures_are_judged_and_reported(dir: &TestDir) {
     dir.scenario("lags", "nothing", measures);
     let output = dir.trial("run scenarios/lags.toml").ended(1);
     insta::assert_snapshot!("measures", output.normalized());
-    let record = |seed| {
-        let path = format!("trial-runs/latest/lags/{seed}/record.json");
-        reports::record::load(&dir.0.join(path)).expect("a record")
-    };
+    let record = |seed| dir.record(&format!("trial-runs/latest/lags/{seed}/record.json"));
     assert_eq!(record(1).measures[0].value, Some(10.0));
     assert_eq!(
         (record(3).measures[0].is_met, record(3).verdict.as_str()),
@@ -275,7 +258,7 @@ fn measures_are_judged_and_reported(dir: &TestDir) {
         "measure met: failed() was 0, below 1 wanted",
         "missed: measure: lag(reader)",
     ] {
-        assert!(replay.out.contains(expected), "{}", replay.out);
+        replay.prints_out(expected);
     }
 }
 
@@ -285,16 +268,8 @@ fn json_is_one_object_a_trial(dir: &TestDir) {
     let output = dir.trial("run scenarios --json").ended(1);
     let lines = output.json();
     assert_eq!(lines.len(), 4);
-    let seeds: Vec<_> = lines
-        .iter()
-        .map(|line| {
-            (
-                line["scenario"].as_str().expect("a name"),
-                line["seed"].as_u64().expect("a seed"),
-            )
-        })
-        .collect();
-    assert_eq!(seeds, [("a", 1), ("a", 2), ("a", 3), ("b", 8)]);
+    let expected = [("a", 1), ("a", 2), ("a", 3), ("b", 8)].map(|(name, seed)| (name.to_owned(), seed));
+    assert_eq!(crate::ci::trials(&output), expected);
     let second = &lines[1];
     assert_eq!(second["verdict"], "violation");
     assert_eq!(second["as_expected"], false);
@@ -352,14 +327,10 @@ fn fail_fast_ends_at_the_first_failure_whatever_the_jobs(dir: &TestDir) {
     let one = dir.trial("run scenarios --fail-fast --jobs 1").ended(1);
     let many = dir.trial("run scenarios --fail-fast --jobs 8").ended(1);
     assert_eq!(one.normalized(), many.normalized());
-    assert!(one.out.contains("1 of 12 trials"), "{}", one.out);
-    assert!(
-        one.out.contains("186 trials not run: the first failure ended the run"),
-        "{}",
-        one.out
-    );
+    one.prints_out("1 of 12 trials");
+    one.prints_out("186 trials not run: the first failure ended the run");
     let all = dir.trial("run scenarios --fail-fast --no-fail-fast").ended(1);
-    assert!(all.out.contains("8 of 99 trials of a"), "{}", all.out);
+    all.prints_out("8 of 99 trials of a");
 }
 
 fn quiet_says_the_summary_alone(dir: &TestDir) {
@@ -381,7 +352,7 @@ fn faults_that_never_fired_are_reported(dir: &TestDir) {
     ] {
         dir.scenario(name, teaches, "");
         let path = format!("scenarios/{name}.toml");
-        let text = fs::read_to_string(dir.0.join(&path)).expect("a file");
+        let text = dir.text(&path);
         dir.write(&path, &format!("{text}{fault}"));
     }
     let output = dir.trial("run scenarios --verbose").ended(2);

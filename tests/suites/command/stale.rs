@@ -6,6 +6,8 @@ use std::process::Stdio;
 use std::thread::sleep;
 use std::time::Duration;
 
+use tests::text::AssertText as _;
+
 use crate::Test;
 use crate::test_dir::TestDir;
 
@@ -27,7 +29,7 @@ fn assert_has_no_results(dir: &TestDir) {
         assert!(!dir.0.join(file).exists(), "{file}");
     }
     let index = fs::read_to_string(dir.0.join("out/index.html")).unwrap_or_default();
-    assert!(!index.contains("as expected"));
+    index.assert_lacks("as expected");
     dir.trial("merge out").ended(64);
 }
 
@@ -62,12 +64,10 @@ fn stale_results_go_when_any_command_fails_to_load(dir: &TestDir) {
     assert!(dir.0.join("results.xml").exists());
     dir.trial(&format!("run broken.toml {flags}")).ended(64);
     assert!(!dir.0.join("results.xml").exists() && !dir.0.join("trial-runs/ci/summary.json").exists());
-    assert!(
-        dir.text("page.md")
-            .strip_prefix(&page)
-            .unwrap()
-            .contains("not finished")
-    );
+    dir.text("page.md")
+        .strip_prefix(&page)
+        .unwrap()
+        .assert_contains("not finished");
 }
 
 fn stale_results_go_when_a_run_is_killed(dir: &TestDir) {
@@ -90,7 +90,7 @@ fn stale_results_go_when_a_run_is_killed(dir: &TestDir) {
     assert!(!record.exists());
     // The trial of `b` is still there, but must not make the folder count as a pass.
     dir.trial("report out").ended(2);
-    assert!(dir.text("out/index.html").contains("No verdict"));
+    dir.text("out/index.html").assert_contains("No verdict");
     assert_has_no_results(dir);
 }
 
@@ -172,7 +172,7 @@ fn stale_results_beside_others_give_no_verdict(dir: &TestDir) {
         dir.trial("report out --baseline good").ended(64).prints(why);
         dir.trial("report out").ended(64).prints(why);
         dir.trial("report out --no-strict").ended(0).prints(why);
-        assert!(dir.text("out/index.html").contains("No verdict"));
+        dir.text("out/index.html").assert_contains("No verdict");
         let exit = if file == "unfinished.txt" { 2 } else { 64 };
         dir.trial("merge good out --shards 2").ended(exit);
         fs::remove_file(dir.0.join("out").join(file)).unwrap();

@@ -52,13 +52,7 @@ fn a_sweep_leaves_files_of_failures_alone(dir: &TestDir) {
         .into();
     expected.sort();
     assert_eq!(kept, expected);
-    assert!(
-        output
-            .out
-            .contains("25 of 50 trials of bad (50.0 %), first with seed 0"),
-        "{}",
-        output.out
-    );
+    output.prints_out("25 of 50 trials of bad (50.0 %), first with seed 0");
     assert!(!dir.0.join("trial-runs").exists());
     let output = dir.trial("run scenarios/bad.toml --seeds 0..4").ended(1);
     assert!(
@@ -135,7 +129,7 @@ fn a_killed_sweep_has_printed_every_trial_that_it_does_not_run_again(dir: &TestD
         collect(&fs::read_to_string(&path).expect("lines"));
     }
     let output = dir.trial(sweep).ended(0);
-    assert!(output.err.contains("skipped"), "{}", output.err);
+    output.prints_err("skipped");
     collect(&output.out);
     seeds.sort_unstable();
     seeds.dedup();
@@ -195,29 +189,26 @@ fn a_trial_over_the_wall_limit_is_not_finished(dir: &TestDir) {
         let output = dir.trial("run scenarios --seeds 1..10 --wall-limit 400ms --out sweep");
         let output = output.ended(2);
         let expected = "inconclusive: more than 400ms of wall time";
-        assert!(
-            output.out.contains(expected) && output.out.contains(skipped),
-            "{}",
-            output.out
-        );
+        output.prints_out(expected);
+        output.prints_out(skipped);
         let files = ["index.html", "summary.json", "summary.md", "sweep.jsonl"].map(|file| format!("sweep/{file}"));
         assert_eq!(dir.files(), files);
     }
     for until in ["", " --until 70s"] {
         let again = format!("replay scenarios/long.toml --seed 4 --wall-limit 400ms{until}");
         let output = dir.trial(&again).ended(2);
-        assert!(output.out.contains("more than 400ms of wall time"), "{}", output.out);
+        output.prints_out("more than 400ms of wall time");
     }
     let output = dir.trial("run scenarios --seed 1 --wall-limit 0s").ended(64);
-    assert!(output.err.contains("give a time above zero"), "{}", output.err);
+    output.prints_err("give a time above zero");
     let output = dir.trial("run scenarios --seed 1 --wall-limit 5").ended(64);
-    assert!(output.err.contains("`5` has no unit; units: w, d, h"), "{}", output.err);
+    output.prints_err("`5` has no unit; units: w, d, h");
 }
 
 fn a_trial_that_nobody_can_end_ends_the_command(dir: &TestDir) {
     dir.scenario("endless", "hangs", "");
     let output = dir.trial("run scenarios --seed 7 --wall-limit 100ms").ended(2);
-    assert!(output.err.contains("endless, seed 7, does not end"), "{}", output.err);
+    output.prints_err("endless, seed 7, does not end");
 }
 
 fn the_first_failure_has_files_while_others_run(dir: &TestDir) {
@@ -275,7 +266,7 @@ fn a_sweep_compares_a_sample_with_a_second_process(dir: &TestDir) {
     dir.scenario("by-process", "differs-by-process", "");
     let output = dir.trial("run scenarios/steady.toml --seeds 0..101").ended(0);
     let expected = "3 trials compared with the same in a second process";
-    assert!(output.out.contains(expected), "{}", output.out);
+    output.prints_out(expected);
     let output = dir.trial("run scenarios/by-process.toml --seeds 7..108").ended(3);
     let differ: Vec<&str> = output
         .err

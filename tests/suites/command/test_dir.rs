@@ -6,7 +6,9 @@ use std::process::{Command, Output};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
+use reports::record::{self, RunRecord};
 use serde_json::Value;
+use tests::text::AssertText as _;
 
 /// A test's temporary directory, which is the command's working directory. The flag says whether commands draw plots.
 pub struct TestDir(pub PathBuf, AtomicBool);
@@ -20,7 +22,10 @@ pub struct CommandOutput {
 
 impl TestDir {
     pub fn new(name: &str) -> TestDir {
-        let folder = std::env::temp_dir().join(format!("trial-command-{}-{name}", std::process::id()));
+        TestDir::at(std::env::temp_dir().join(format!("trial-command-{}-{name}", std::process::id())))
+    }
+
+    pub fn at(folder: PathBuf) -> TestDir {
         let _ = fs::remove_dir_all(&folder);
         fs::create_dir_all(folder.join("scenarios")).expect("a temporary folder");
         TestDir(folder, AtomicBool::new(false))
@@ -53,7 +58,23 @@ impl TestDir {
 
     #[track_caller]
     pub fn text(&self, path: &str) -> String {
-        fs::read_to_string(self.0.join(path)).expect("a file")
+        fs::read_to_string(self.0.join(path)).expect(path)
+    }
+
+    #[track_caller]
+    pub fn json(&self, path: &str) -> Value {
+        serde_json::from_str(&self.text(path)).expect(path)
+    }
+
+    #[track_caller]
+    pub fn record(&self, path: &str) -> RunRecord {
+        record::load(&self.0.join(path)).expect(path)
+    }
+
+    /// The row of the first scenario in the `summary.json` of `folder`.
+    #[track_caller]
+    pub fn first_row(&self, folder: &str) -> Value {
+        self.json(&format!("{folder}/summary.json"))["scenarios"][0]["row"].take()
     }
 
     /// The first scenario file in the `findings` folder of a hunt.
@@ -94,8 +115,7 @@ impl TestDir {
 
     /// The paths of all files in the directory except the scenarios, with `*` in place of a run's timestamp.
     pub fn files(&self) -> Vec<String> {
-        let mut files = Vec::new();
-        collect(&self.0, &self.0, &mut files);
+        let mut files = Vec::from_iter(tests::files::below(&self.0).filter_map(|path| listed(&self.0, &path)));
         files.retain(|file| !file.starts_with("scenarios/"));
         files.sort();
         files
@@ -147,6 +167,20 @@ impl CommandOutput {
         self
     }
 
+    /// Asserts that stdout contains `text`, with the same line breaks.
+    #[track_caller]
+    pub fn prints_out(&self, text: &str) -> &CommandOutput {
+        self.out.assert_contains(text);
+        self
+    }
+
+    /// Asserts that stderr contains `text`, with the same line breaks.
+    #[track_caller]
+    pub fn prints_err(&self, text: &str) -> &CommandOutput {
+        self.err.assert_contains(text);
+        self
+    }
+
     /// Stdout with the parts that vary between runs masked: wall times, the build and the time of day.
     pub fn normalized(&self) -> String {
         let lines = self.out.lines().map(|line| {
@@ -173,6 +207,10 @@ impl CommandOutput {
         lines.collect::<Vec<_>>().join("\n")
     }
 
+    pub fn first_json(&self) -> Value {
+        self.json().remove(0)
+    }
+
     pub fn json(&self) -> Vec<Value> {
         self.out
             .lines()
@@ -193,23 +231,14 @@ pub fn unwrapped(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-fn collect(root: &Path, folder: &Path, files: &mut Vec<String>) {
-    for entry in fs::read_dir(folder).expect("a folder") {
-        let path = entry.expect("an entry").path();
-        let below = path.strip_prefix(root).expect("below").display().to_string();
-        if path.is_symlink() {
-            files.push(format!("{below} ->"));
-        } else if path.is_dir() {
-            collect(root, &path, files);
-        } else if !path.ends_with(".trial-output") && !path.ends_with(".trial-checksums") {
-            let parts: Vec<&str> = below.split('/').collect();
-            let is_time = parts.len() > 2 && parts[0] == "trial-runs" && parts[1].starts_with('2');
-            files.push(if is_time {
-                format!("trial-runs/*/{}", parts[2..].join("/"))
-            } else {
-                below
-            });
-        }
+/// How [`TestDir::files`] lists a file or a link, or `None` for Trial's own markers.
+fn listed(root: &Path, path: &Path) -> Option<String> {
+    let below = path.strip_prefix(root).expect("below").display().to_string();
+    match below.splitn(3, '/').collect::<Vec<_>>()[..] {
+        _ if path.is_symlink() => Some(format!("{below} ->")),
+        _ if path.ends_with(".trial-output") || path.ends_with(".trial-checksums") => None,
+        ["trial-runs", time, rest] if time.starts_with('2') => Some(format!("trial-runs/*/{rest}")),
+        _ => Some(below),
     }
 }
 

@@ -63,26 +63,20 @@ fn an_ordinary_password_is_masked_where_it_is_quoted(dir: &TestDir) {
             .ended(1),
     );
     assert!(!dir.text("out/summary.json").contains("changeit"));
-    assert_hides(
-        dir.trial(&format!("run scenarios {}", set.replace("app", "absent")))
-            .ended(64),
-    );
-    assert_hides(
-        dir.trial(&format!("run scenarios {}", set.replace("app", "a/b")))
-            .ended(64),
-    );
+    for producer in ["absent", "a/b"] {
+        let output = dir.trial(&format!("run scenarios {}", set.replace("app", producer)));
+        assert_hides(output.ended(64));
+    }
     dir.write("broken.toml", "[cluster.config]\n\"ssl.key.password\" = changeit\n");
     assert_hides(dir.trial("lint broken.toml").ended(64));
 }
 
 fn a_secret_that_is_also_a_name_garbles_no_result(dir: &TestDir) {
     let login = r#"config = { "ssl.key.password" = "billing-app" }"#;
-    dir.write(
-        "a.toml",
-        &VALUES
-            .replace("shop", "billing-app")
-            .replace(r#"values_file = "values.jsonl""#, login),
-    );
+    let scenario = VALUES
+        .replace("shop", "billing-app")
+        .replace(r#"values_file = "values.jsonl""#, login);
+    dir.write("a.toml", &scenario);
     dir.real("replay a.toml --seed 0 --out out");
     let timeline = dir.text("out/a/0/timeline.json");
     assert!(timeline.contains("billing-app") && !timeline.contains("[redacted]"));

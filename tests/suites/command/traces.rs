@@ -42,7 +42,7 @@ fn events(output: &CommandOutput) -> Vec<(u64, f64, &str)> {
 fn a_replay_that_stops_early_gives_no_verdict(dir: &TestDir) {
     for follow in ["broker 2", "uid:5"] {
         let full = replay(dir, FAULTY, &["--follow", follow]).ended(1);
-        assert!(full.out.contains("\nviolation: "), "{}", full.out);
+        full.prints_out("\nviolation: ");
         let all = events(&full);
         let (step, ..) = all[all.len() / 2];
         for (until, shown, is_before) in [
@@ -61,16 +61,16 @@ fn a_replay_that_stops_early_gives_no_verdict(dir: &TestDir) {
     }
     assert_eq!(dir.files(), Vec::<String>::new());
     let unsent = replay(dir, FAULTY, &["--follow", "uid:100", "--until", "2s"]).ended(64);
-    assert!(unsent.err.contains("up to 2s, no record "), "{}", unsent.err);
+    unsent.prints_err("up to 2s, no record ");
 }
 
 fn a_replay_that_ends_before_until_gives_its_verdict(dir: &TestDir) {
     let output = replay(dir, FAULTY, &["--follow", "uid:5", "--until", "1h"]).ended(1);
-    assert!(output.out.contains("\nviolation: "), "{}", output.out);
+    output.prints_out("\nviolation: ");
     // Hitting the scenario's own event limit is not the stop that `--until` requested.
     let limited = format!("{FAULTY}limits = {{ events = 100 }}");
     let output = replay(dir, &limited, &["--until", "1h"]).ended(2);
-    assert!(output.out.contains("more than 100 events"), "{}", output.out);
+    output.prints_out("more than 100 events");
 }
 
 fn internal_topics_can_be_followed(dir: &TestDir) {

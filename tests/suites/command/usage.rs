@@ -1,6 +1,7 @@
 //! Help, aliases, and the forms that users expect from other commands.
 
 use serde_json::json;
+use tests::text::AssertText as _;
 
 use crate::Test;
 use crate::test_dir::TestDir;
@@ -63,7 +64,7 @@ fn tips_fit_mistakes_on_the_command_line(dir: &TestDir) {
         dir.trial(line).ended(64).prints(tip);
     }
     let without_set = dir.trial("lint a.toml --brokers 5").ended(64);
-    assert!(!without_set.err.contains("--set"), "{}", without_set.err);
+    without_set.err.assert_lacks("--set");
     dir.trial("explain consumer group").ended(0).prints("(Kafka term)");
 }
 
@@ -81,7 +82,7 @@ fn trials_counts_seeds_from_zero(dir: &TestDir) {
 
 fn one_list_is_printed_unless_a_folder_has_its_name(dir: &TestDir) {
     let lists = ["checks", "quirks", "faults"].map(|title| dir.trial(&format!("list {title}")).ended(0).out);
-    assert!(lists[0].contains("\n  lost-write "), "{}", lists[0]);
+    lists[0].assert_contains("\n  lost-write ");
     assert_eq!(lists.join("\n"), dir.trial("list").ended(0).out);
     dir.write("faults/mine.toml", "teaches = \"My own.\"");
     dir.trial("list faults").ended(0).prints("mine My own.");
@@ -115,10 +116,7 @@ fn simulated_services_are_services(dir: &TestDir) {
     dir.write("variant.toml", &format!("include = \"scenarios/base.toml\"\n{alias}"));
     dir.trial("run variant.toml --seed 0 --out out").ended(0);
     let kept = dir.text("out/variant/0/scenario.toml");
-    assert!(
-        kept.contains("name = \"bank\"\nlatency = \"7ms\"\nfailure = 0.25"),
-        "{kept}"
-    );
+    kept.assert_contains("name = \"bank\"\nlatency = \"7ms\"\nfailure = 0.25");
 
     dir.write("both.toml", &format!("services = []\n{alias}"));
     dir.trial("lint both.toml").ended(64).prints("are the same key");
@@ -130,5 +128,5 @@ fn an_import_reads_the_active_profile(dir: &TestDir) {
     dir.write("application-fast.properties", "spring.kafka.producer.batch-size=4321");
     dir.trial("init a.toml --from application.properties --active-profile fast")
         .ended(0);
-    assert!(dir.text("a.toml").contains("4321"));
+    dir.text("a.toml").assert_contains("4321");
 }

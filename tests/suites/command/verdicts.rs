@@ -45,10 +45,8 @@ fn a_fault_is_tested_only_if_it_meets_load(dir: &TestDir) {
         ("49990ms", "--no-keep", 2),
         ("48s", "--no-keep", 0),
     ] {
-        dir.write(
-            "shop.toml",
-            &format!("{SHOP}faults = [{{ at = '{at}', kill = 'leader of orders/0' }}]"),
-        );
+        let scenario = format!("{SHOP}faults = [{{ at = '{at}', kill = 'leader of orders/0' }}]");
+        dir.write("shop.toml", &scenario);
         let output = dir.real(&format!("{RUN} {flags}")).ended(exit);
         assert_eq!(
             output.out.contains("fault 1 (kill): it met no load"),
@@ -92,10 +90,8 @@ fn a_fault_is_tested_only_if_it_can_affect_the_load(dir: &TestDir) {
         ((&link(0.0), ""), (&link(0.1), "")),
     ] {
         for ((fault, flags), exit) in [(idle, 2), (tested, 0)] {
-            dir.write(
-                "shop.toml",
-                &format!("{scenario}faults = [{{ at = '20s', for = '5s', {fault} }}]"),
-            );
+            let text = format!("{scenario}faults = [{{ at = '20s', for = '5s', {fault} }}]");
+            dir.write("shop.toml", &text);
             let output = dir.real(format!("{RUN} --no-keep {flags}").trim_end()).ended(exit);
             assert_eq!(
                 output.out.contains("not checked: shop: fault 1"),
@@ -150,10 +146,8 @@ fn a_measure_is_not_met_by_leaving_out_its_fault_or_having_no_record(dir: &TestD
 fn a_baseline_notices_what_is_no_longer_run(dir: &TestDir) {
     let scenario = SHOP.replace("topics = [{ name", "topics = [{ name = 'refunds' }, { name");
     let scenario = scenario.replace(r#"topic = "orders", rate"#, "topics = ['orders', 'refunds'], rate");
-    dir.write(
-        "shop.toml",
-        &scenario.replace(r#"["orders"] }"#, "['orders', 'refunds'] }"),
-    );
+    let text = scenario.replace(r#"["orders"] }"#, "['orders', 'refunds'] }");
+    dir.write("shop.toml", &text);
     let run = |flags: &str| dir.real(&format!("run shop.toml --seeds 0..4 --no-keep {flags}"));
     run("--out before").ended(0);
     run("--baseline before").ended(0);
@@ -291,10 +285,8 @@ fn a_command_can_read_through_latest(dir: &TestDir) {
 fn a_baseline_may_have_a_byte_order_mark(dir: &TestDir) {
     dir.write("shop.toml", SHOP);
     dir.real(&format!("{RUN} --out main")).ended(0);
-    dir.write(
-        "main/summary.json",
-        &format!("\u{feff}{}", dir.text("main/summary.json")),
-    );
+    let text = format!("\u{feff}{}", dir.text("main/summary.json"));
+    dir.write("main/summary.json", &text);
     dir.real(&format!("{RUN} --baseline main")).ended(0);
 }
 
@@ -311,10 +303,8 @@ fn a_comparison_names_the_loss_that_was_fixed(dir: &TestDir) {
 
 fn a_drill_tells_a_group_from_its_topic(dir: &TestDir) {
     let scenario = SHOP.replace(r#""billing","#, r#""orders", count = 2,"#);
-    dir.write(
-        "shop.toml",
-        &format!("{scenario}measures = [{{ that = 'time_lag(orders)', below = '30s' }}]"),
-    );
+    let text = format!("{scenario}measures = [{{ that = 'time_lag(orders)', below = '30s' }}]");
+    dir.write("shop.toml", &text);
     let output = dir.real("drill shop.toml --only consumer-crash").ended(1);
     output.prints("Cure: session.timeout.ms=10000");
 }
@@ -333,13 +323,11 @@ fn a_drill_notices_a_setting_that_got_worse(dir: &TestDir) {
 }
 
 fn a_limit_that_only_a_probing_load_exceeds_is_not_checked(dir: &TestDir) {
-    dir.write(
-        "shop.toml",
-        &SHOP.replace(
-            "name = \"billing\",",
-            "name = 'billing', count = 2, commit = 'auto', consumer = { 'auto.commit.interval.ms' = 30000 },",
-        ),
+    let scenario = SHOP.replace(
+        "name = \"billing\",",
+        "name = 'billing', count = 2, commit = 'auto', consumer = { 'auto.commit.interval.ms' = 30000 },",
     );
+    dir.write("shop.toml", &scenario);
     let drill = |max: u32| {
         let flags = "--only consumer-crash --no-cures --set producers.shop.rate=0.1";
         dir.real(&format!("drill shop.toml {flags} --set at_most.repeated={max}"))

@@ -17,6 +17,7 @@ use broker_core::types::{LeaderEpoch, Offset, Timestamp};
 use libtest_mimic::Trial;
 use tests::data_folder::DataFolder;
 use tests::replica::{PARTITION, Replica};
+use tests::text::AssertText as _;
 
 pub fn trials() -> Vec<Trial> {
     let test = |name: &str, test: fn()| {
@@ -79,10 +80,7 @@ fn a_full_device() {
     while replica.deliver() {}
     let history = replica.history.join("\n");
     assert!(replica.log.is_offline(), "{history}");
-    assert!(
-        history.contains(&format!("Failed({:?})", DiskError::NoSpace)),
-        "{history}"
-    );
+    history.assert_contains(&format!("Failed({:?})", DiskError::NoSpace));
     let refused = replica.call(|log, ctx| log.append_as_leader(ctx, &batch, LeaderEpoch(0)));
     assert_eq!(refused, Err(ErrorCode::KafkaStorageError));
 }

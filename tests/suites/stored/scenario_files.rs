@@ -43,33 +43,11 @@ fn every_scenario_file_of_0_2_means_the_same() {
 }
 
 #[test]
-fn every_scenario_file_of_0_6_means_the_same() {
-    assert_same_meaning(&ARCHIVES[..1], 336);
-}
-
-#[test]
-fn every_scenario_file_of_0_7_means_the_same() {
-    assert_same_meaning(&ARCHIVES[..2], 96);
-}
-
-#[test]
-fn every_scenario_file_of_0_8_means_the_same() {
-    assert_same_meaning(&ARCHIVES[..3], 114);
-}
-
-#[test]
-fn every_scenario_file_of_0_9_means_the_same() {
-    assert_same_meaning(&ARCHIVES[..4], 91);
-}
-
-#[test]
-fn every_scenario_file_of_0_10_means_the_same() {
-    assert_same_meaning(&ARCHIVES[..5], 57);
-}
-
-#[test]
-fn every_scenario_file_of_0_11_means_the_same() {
-    assert_same_meaning(&ARCHIVES[..6], 20);
+fn every_scenario_file_of_0_6_to_0_11_means_the_same() {
+    for (index, file_count) in [336, 96, 114, 91, 57, 20].into_iter().enumerate() {
+        println!("{}", ARCHIVES[index]);
+        assert_same_meaning(&ARCHIVES[..=index], file_count);
+    }
 }
 
 #[test]

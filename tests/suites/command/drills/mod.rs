@@ -1,6 +1,7 @@
 //! `trial drill`.
 
 use serde_json::Value;
+use tests::text::AssertText as _;
 
 use crate::Test;
 use crate::test_dir::{CommandOutput, TestDir};
@@ -129,7 +130,7 @@ fn pass_sound(dir: &TestDir, seed: u64) {
     let output = drill(dir, &format!("--out out --no-cures --verbose --seed {seed}")).ended(0);
     output.prints("passed: no loss and no lasting outage");
     output.prints("replicas acknowledge before they sync. Kafka relies on replicas");
-    assert!(!output.out.contains("flush.messages"));
+    output.out.assert_lacks("flush.messages");
 }
 
 fn a_drill_verifies_a_cure_for_each_planted_weakness(dir: &TestDir) {
@@ -177,15 +178,13 @@ fn a_cell_of_a_drill_replays_and_its_cured_file_passes(dir: &TestDir) {
     let row = &output.json()[0]["rows"][0];
     for (key, exit) in [("folder", 1), ("cured_folder", 0)] {
         let folder = row[key].as_str().unwrap();
-        let record: Value = serde_json::from_str(&dir.text(&format!("out/{folder}/record.json"))).unwrap();
+        let record = dir.json(&format!("out/{folder}/record.json"));
         let replayed = dir
             .real(&format!("replay out/{folder}/scenario.toml --seed 7"))
             .ended(exit);
         replayed.prints(record["digest"].as_str().unwrap());
-        assert!(
-            dir.text("out/index.html")
-                .contains(&format!("href=\"{folder}/report.html#view=timeline\""))
-        );
+        dir.text("out/index.html")
+            .assert_contains(&format!("href=\"{folder}/report.html#view=timeline\""));
         assert!(dir.0.join(format!("out/{folder}/report.html")).is_file());
     }
     dir.real("drill out/cured.toml --only broker-crash").ended(0);
@@ -195,7 +194,7 @@ fn a_drill_suggests_no_cure_that_does_not_work(dir: &TestDir) {
     let bound = r#"--set measures=[{that="time_lag(billing)",below="2s"}]"#;
     let output = drill(dir, &format!("{bound} --only consumer-crash --out out")).ended(1);
     output.prints("session.timeout.ms=45000. No cure worked (a consumer dies)");
-    assert!(!output.out.contains("Cure:"));
+    output.out.assert_lacks("Cure:");
     assert!(!dir.0.join("out/cured.toml").exists());
 }
 
@@ -208,7 +207,7 @@ fn a_drill_does_not_pass_an_untested_failure(dir: &TestDir) {
     let allow = "allow = [{ requirement = 'failure a consumer dies', reason = 'it is being replaced' }]\n";
     dir.write("accepted.toml", &(allow.to_owned() + include_str!("sound.toml")));
     let output = dir.real(&format!("drill accepted.toml --only consumer-crash {never}"));
-    assert!(output.ended(0).last_line().ends_with("1 requirement accepted"));
+    output.ended(0).last_line().assert_ends_with("1 requirement accepted");
     drill(dir, "--only consumer-hang --set limits.events=30000")
         .ended(2)
         .prints("untested");
@@ -220,7 +219,7 @@ fn a_drill_fails_only_for_what_is_worse_than_its_baseline(dir: &TestDir) {
     drill(dir, &format!("{weak} --baseline main --seed 1 --junit same.xml"))
         .ended(0)
         .prints("known loss");
-    assert!(!dir.text("same.xml").contains("<failure"));
+    dir.text("same.xml").assert_lacks("<failure");
     for (key, worse) in [
         ("workers.0.commit=before", "billing"),
         ("topics.0.replication_factor=1", "orders"),
@@ -232,7 +231,8 @@ fn a_drill_fails_only_for_what_is_worse_than_its_baseline(dir: &TestDir) {
         )
         .ended(1);
         output.prints(&format!("worse than the baseline for {worse}"));
-        assert!(dir.text("worse.xml").contains(&format!("<failure message=\"{worse} ")));
+        dir.text("worse.xml")
+            .assert_contains(&format!("<failure message=\"{worse} "));
     }
 }
 
@@ -254,7 +254,7 @@ fn a_drill_asks_nothing_of_what_it_leaves_to_a_run(dir: &TestDir) {
     let sets = "--set workers.0.autoscale={minReplicaCount=2,maxReplicaCount=6} --set expect=['processed'] \
                 --set consumers=[{name='audit',topic='orders'}] --only broker-crash,consumer-crash";
     let output = drill(dir, sets).ended(0);
-    assert!(!output.out.contains("note:"), "{}", output.out);
+    output.out.assert_lacks("note:");
     drill(dir, &format!("{sets} --verbose")).prints("tests its autoscaler");
 }
 
@@ -280,16 +280,14 @@ fn a_bound_must_hold_at_the_peak_load(dir: &TestDir) {
 fn a_drill_counts_failed_sends_and_names_them_last(dir: &TestDir) {
     let hasty = "--set producers.0.config.delivery.timeout.ms=3000 --set producers.0.config.request.timeout.ms=2000";
     let output = drill(dir, &format!("--only broker-crash --no-cures --out out {hasty}")).ended(0);
-    let results: Value = serde_json::from_str(&dir.text("out/drill.json")).unwrap();
+    let results = dir.json("out/drill.json");
     let max = cells(&results)
         .filter_map(|cell| cell["failed"].as_u64())
         .max()
         .unwrap();
-    assert!(
-        output
-            .last_line()
-            .ends_with(&format!("up to {max} sends failed in orders"))
-    );
+    output
+        .last_line()
+        .assert_ends_with(&format!("up to {max} sends failed in orders"));
     output.prints("reordered failed unavailable");
 }
 
@@ -364,7 +362,8 @@ fn names_stay_text_in_the_outputs_of_a_drill(dir: &TestDir) {
     output.prints("::error file=sound.toml").prints("assumed: <i>");
     for file in ["index.html", "junit.xml", "drill.md"] {
         let text = dir.text(&format!("out/{file}"));
-        assert!(text.contains("|x") && !text.contains("<i>"), "{text}");
+        text.assert_contains("|x");
+        text.assert_lacks("<i>");
     }
 }
 

@@ -143,11 +143,8 @@ fn an_unclean_election_on_request_is_allowed_to_lose_records(dir: &TestDir) {
         server.partition("orders")["leader"].as_u64()
     });
     let output = server.stop().ended(0);
-    assert!(
-        output.err.contains("lost-write") && output.err.contains("unclean"),
-        "{}",
-        output.err
-    );
+    output.prints_err("lost-write");
+    output.prints_err("unclean");
 }
 
 fn a_group_is_listed_and_deleted(dir: &TestDir) {

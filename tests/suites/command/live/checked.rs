@@ -37,7 +37,7 @@ fn assert_everywhere(dir: &TestDir, sentence: fn(u64) -> String) {
         .real("run billing.toml --exec --profile ci --out out --json")
         .ended(0);
     let sentence = sentence(orders(dir, "out/billing/0"));
-    assert!(output.err.contains(&format!("pass\n{sentence}\n")), "{}", output.err);
+    output.prints_err(&format!("pass\n{sentence}\n"));
     assert_eq!(output.json()[0]["checked"]["text"], sentence);
     assert_in_summaries(dir, "out", &sentence);
     dir.real("report out").ended(0);

@@ -4,6 +4,7 @@ use std::fs;
 use std::process::Stdio;
 
 use rustix::process::{Pid, test_kill_process};
+use tests::text::AssertText as _;
 
 use super::{eventually, real};
 use crate::Test;
@@ -48,25 +49,19 @@ fn the_run_ends_with_its_command_and_keeps_its_output(dir: &TestDir) {
         CommandOutput::by(real(dir, "run long.toml --exec --real-time --out out --verbose -- sh -c").arg(script))
     };
     let output = exec("echo to $KAFKA_BOOTSTRAP_SERVERS; echo oops >&2").ended(0);
-    assert!(
-        output.out.starts_with("to 127.0.0.1:") && output.out.contains("not checked"),
-        "{}",
-        output.out
-    );
-    let log = fs::read_to_string(dir.0.join("out/long/0/command.log")).unwrap();
-    assert!(log.contains("to 127.0.0.1:") && log.contains("oops"), "{log}");
+    output.out.assert_starts_with("to 127.0.0.1:");
+    output.prints_out("not checked");
+    let log = dir.text("out/long/0/command.log");
+    log.assert_contains("to 127.0.0.1:");
+    log.assert_contains("oops");
 
     let output = exec("echo no such order >&2; exit 3").ended(1);
-    assert!(
-        output.out.contains("the command printed: no such order"),
-        "{}",
-        output.out
-    );
-    assert!(output.out.contains("the command exited with code 3"), "{}", output.out);
+    output.prints_out("the command printed: no such order");
+    output.prints_out("the command exited with code 3");
     let output = dir
         .real("run long.toml --exec --real-time --out out -- ./missing")
         .ended(1);
-    assert!(output.out.contains("could not start"), "{}", output.out);
+    output.prints_out("could not start");
     dir.real("run long.toml --exec --real-time --out out").ended(64);
 }
 
@@ -77,8 +72,8 @@ fn a_correct_pipeline_passes_across_a_kill_and_a_pause(dir: &TestDir) {
     let output = dir
         .real("run billing.toml --exec --real-time --out out --json")
         .ended(0);
-    assert!(output.err.contains("2 of 2 faults took effect"), "{}", output.err);
-    let log = fs::read_to_string(dir.0.join("out/billing/0/billing-1.log")).unwrap();
+    output.prints_err("2 of 2 faults took effect");
+    let log = dir.text("out/billing/0/billing-1.log");
     assert!(
         log.lines()
             .any(|line| line.starts_with("billing/1 starts at") && !line.ends_with(" 0")),
@@ -132,29 +127,27 @@ fn a_crash_shows_the_last_lines_and_the_record(dir: &TestDir) {
     ] {
         let output = dir.real(line).ended(1);
         for cause in ["after printing `cannot parse it`", "the record at offset 3 of orders/0"] {
-            assert!(output.out.contains(cause), "{}", output.out);
+            output.prints_out(cause);
         }
     }
 }
 
 fn a_pipeline_that_nobody_runs_does_not_pass(dir: &TestDir) {
-    dir.write(
-        "idle.toml",
-        r#"pipelines = [{ input = "orders", outputs = ["invoices"], match = "key" }]"#,
-    );
+    let scenario = r#"pipelines = [{ input = "orders", outputs = ["invoices"], match = "key" }]"#;
+    dir.write("idle.toml", scenario);
     let output = dir.real("run idle.toml --exec --real-time --out out -- true").ended(2);
-    assert!(output.out.contains("was not tested"), "{}", output.out);
+    output.prints_out("was not tested");
 }
 
 fn only_exec_runs_the_commands_of_a_file(dir: &TestDir) {
     let scenario = "duration = \"3s\"\nprograms = [{ name = \"job\", command = \"touch ran\" }]";
     dir.write("job.toml", scenario);
     let output = dir.real("run job.toml --out out").ended(4);
-    assert!(output.err.contains("trial run FILE --exec"), "{}", output.err);
+    output.prints_err("trial run FILE --exec");
     dir.real("lint job.toml").ended(0);
     let mut server = real(dir, "serve job.toml --port 0 --out out");
     let mut server = server.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
-    assert!(super::line(server.stdout.as_mut().unwrap()).starts_with("bootstrap.servers="));
+    super::line(server.stdout.as_mut().unwrap()).assert_starts_with("bootstrap.servers=");
     rustix::process::kill_process(Pid::from_child(&server), rustix::process::Signal::INT).unwrap();
     assert!(server.wait_with_output().unwrap().status.success());
     assert!(!dir.0.join("ran").exists());
@@ -167,10 +160,8 @@ fn no_child_outlives_a_kill_9(dir: &TestDir) {
     // Three processes write their pids: a paused program, its child, and a daemon (if `setsid` exists).
     let script = "sleep 600 & echo $! >>pids; $(command -v setsid) sleep 600 & echo $! >>pids; echo $$ >>pids; wait";
     let faults = r#"faults = [{ at = "4s", pause = "client job/1" }]"#;
-    dir.write(
-        "job.toml",
-        &format!("duration = \"10m\"\nprograms = [{{ name = \"job\", command = '{script}' }}]\n{faults}"),
-    );
+    let scenario = format!("duration = \"10m\"\nprograms = [{{ name = \"job\", command = '{script}' }}]\n{faults}");
+    dir.write("job.toml", &scenario);
     let mut trial = real(dir, "run job.toml --exec --real-time --out out")
         .stdout(Stdio::null())
         .spawn()

@@ -6,6 +6,7 @@ use std::net::TcpStream;
 use broker_core::protocol::RecordBatch;
 use broker_core::types::{ProducerEpoch, ProducerId, Sequence};
 use kafka_protocol::messages::{InitProducerIdRequest, MetadataRequest, ProduceRequest};
+use tests::text::AssertText as _;
 
 use super::client::{Client, batch, produce};
 use super::{CLUSTER, Server, eventually, real};
@@ -57,10 +58,10 @@ fn a_dead_broker_refuses_and_returns_with_its_port_and_data(dir: &TestDir) {
     assert_eq!(Client::connect(&server.brokers[next]).fetch("orders", 0), ["a", "b"]);
 
     let output = fault(dir, &server, &["kill broker 9"]).ended(64);
-    assert!(output.err.contains("broker 9"), "{}", output.err);
+    output.prints_err("broker 9");
     fault(dir, &server, &[r#"kill = "broker 1", at = "1h""#]).ended(0);
     let output = server.stop().ended(2);
-    assert!(output.err.contains("1 of 2 faults took effect"), "{}", output.err);
+    output.prints_err("1 of 2 faults took effect");
 }
 
 /// Sends a batch, drops the response, and sends the batch again. Returns the values in the log and the server's final
@@ -84,15 +85,12 @@ fn retried(dir: &TestDir, is_idempotent: bool) -> (Vec<String>, CommandOutput) {
 fn a_request_is_applied_and_its_response_lost(dir: &TestDir) {
     let (log, output) = retried(dir, true);
     assert_eq!(log, ["once"]);
-    assert!(!output.err.contains("duplicate:"), "{}", output.err);
+    output.err.assert_lacks("duplicate:");
 
     let (log, output) = retried(dir, false);
     assert_eq!(log, ["once", "once"]);
-    assert!(
-        output.err.contains("duplicate:") && output.err.contains("suspected"),
-        "{}",
-        output.err
-    );
+    output.prints_err("duplicate:");
+    output.prints_err("suspected");
 }
 
 fn a_web_page_cannot_call_the_control_endpoint(dir: &TestDir) {
@@ -136,14 +134,11 @@ fn a_served_trial_replays_without_its_clients(dir: &TestDir) {
         (server.leader("orders") != leader).then_some(())
     });
     let served = server.stop().ended(0);
-    assert!(
-        served.err.contains("lost-write") && served.err.contains("doomed"),
-        "{}",
-        served.err
-    );
+    served.prints_err("lost-write");
+    served.prints_err("doomed");
 
     let replayed = dir.real("replay out/cluster/0 --json").ended(0);
-    assert!(replayed.err.contains("lost-write"), "{}", replayed.err);
+    replayed.prints_err("lost-write");
     for field in ["digest", "verdict", "events", "records_acked"] {
         assert_eq!(replayed.json()[0][field], served.json()[0][field], "{field}");
     }
@@ -154,7 +149,7 @@ fn a_served_trial_replays_without_its_clients(dir: &TestDir) {
     bytes[at] = b'z';
     std::fs::write(&recording, bytes).unwrap();
     let output = dir.real("replay out/cluster/0").ended(3);
-    assert!(output.out.contains("not replayed exactly"), "{}", output.out);
+    output.prints_out("not replayed exactly");
 }
 
 /// In this recording, the client created a topic and produced three records. Later versions may change the digest, but
@@ -192,7 +187,7 @@ fn a_reused_sequence_is_blamed_on_its_client(dir: &TestDir) {
         output.json()[0]["signature"],
         "lost-write: a client reused a sequence number"
     );
-    assert!(output.out.contains("external used sequence 0"), "{}", output.out);
+    output.prints_out("external used sequence 0");
 }
 
 fn a_retry_at_the_offset_of_a_lost_append_is_one_input(dir: &TestDir) {
@@ -231,9 +226,6 @@ guarantee = "exactly-once"
         assert_eq!(offset, 0);
     }
     let output = server.stop().ended(0);
-    assert!(
-        !output.err.contains("missing-output") && !output.err.contains("had not been consumed"),
-        "{}",
-        output.err
-    );
+    output.err.assert_lacks("missing-output");
+    output.err.assert_lacks("had not been consumed");
 }

@@ -147,9 +147,7 @@ fn a_jump_ahead_is_only_suspected(dir: &TestDir) {
     leader.produce("orders", -1, &batch(&["a", "b", "c"])).unwrap();
     assert_eq!(leader.fetch("orders", 2), ["c"]);
     let output = server.stop().ended(0);
-    assert!(
-        output.err.contains("poll-skip") && output.err.contains("2 records") && output.err.contains("suspected"),
-        "{}",
-        output.err
-    );
+    output.prints_err("poll-skip");
+    output.prints_err("2 records");
+    output.prints_err("suspected");
 }

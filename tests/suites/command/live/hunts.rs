@@ -8,6 +8,7 @@ use std::process::{Child, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
+use tests::text::AssertText as _;
 
 use super::services::edited;
 use super::{eventually, line, real};
@@ -45,11 +46,9 @@ fn service(dir: &TestDir, mode: &str) {
 /// Writes a scenario whose command is a shell script. The scenario has its own faults, so the hunt derives none.
 fn job(dir: &TestDir, script: &str) {
     dir.write("job.sh", script);
-    dir.write(
-        "billing.toml",
-        "duration = '20s'\ncluster = { brokers = 1 }\ncommand = { run = 'sh job.sh' }\n\
-         faults = [{ at = '3s', for = '1s', pause = 'broker 1' }, { at = '9s', for = '1s', pause = 'broker 1' }]",
-    );
+    let scenario = "duration = '20s'\ncluster = { brokers = 1 }\ncommand = { run = 'sh job.sh' }\n\
+         faults = [{ at = '3s', for = '1s', pause = 'broker 1' }, { at = '9s', for = '1s', pause = 'broker 1' }]";
+    dir.write("billing.toml", scenario);
 }
 
 fn spawn(dir: &TestDir, flags: &str) -> Child {
@@ -102,8 +101,7 @@ fn killed_and_resumed(dir: &TestDir, flags: &str, out: &str, trials: usize) -> V
 }
 
 fn table(dir: &TestDir, folder: &str) -> Value {
-    let summary: Value = serde_json::from_str(&dir.text(&format!("{folder}/summary.json"))).unwrap();
-    summary["scenarios"][0]["row"]["derived"].clone()
+    dir.first_row(folder)["derived"].clone()
 }
 
 fn faults(lines: &[Value]) -> Vec<&str> {
@@ -136,7 +134,7 @@ fn hunts_on_one_corpus_repeat_no_fault_despite_a_kill(dir: &TestDir) {
             "{headline}\n{text}"
         );
     }
-    assert!(dir.text("trial-runs/ci/junit.xml").contains("billing"));
+    dir.text("trial-runs/ci/junit.xml").assert_contains("billing");
 }
 
 fn four_shards_try_what_one_hunt_does_despite_a_kill(dir: &TestDir) {
@@ -222,7 +220,7 @@ fn a_failure_whose_confirmation_is_interrupted_is_unconfirmed(dir: &TestDir) {
     eventually("the second run began", || dir.0.join("waiting").exists().then_some(()));
     let output = signal(child, Signal::INT).ended(2);
     output.prints("unconfirmed failure (command-failed");
-    assert!(!output.out.contains("nothing found"), "{}", output.out);
+    output.out.assert_lacks("nothing found");
     dir.real(output.last_line().strip_prefix("trial ").unwrap()).ended(1);
 }
 
@@ -250,10 +248,8 @@ fn a_hunt_prints_its_finding_before_shrinking_and_keeps_the_best_file(dir: &Test
     let mut child = spawn(dir, "--trials 1 --no-snapshots --out out");
     eventually("the fifth run began", || dir.0.join("waiting").exists().then_some(()));
     let printed = [(); 3].map(|()| line(child.stdout.as_mut().unwrap())).join("\n");
-    assert!(
-        printed.contains("found command-failed") && printed.contains("exited with code 1"),
-        "{printed}"
-    );
+    printed.assert_contains("found command-failed");
+    printed.assert_contains("exited with code 1");
     let output = signal(child, Signal::INT).ended(1);
     output.prints("may not be minimal").prints("1 new finding in 1 trial");
     let file = output.last_line().split(' ').nth(2).unwrap();

@@ -75,11 +75,8 @@ fn bad_frames_close_only_their_connections_under_a_memory_cap(dir: &TestDir) {
     assert_eq!(bystander.call(3, &versions()).error_code, 0);
     drop(hoarders);
     let output = server.stop().ended(0);
-    assert!(
-        output.err.contains("256 MiB") && output.err.contains("malformed"),
-        "{}",
-        output.err
-    );
+    output.prints_err("256 MiB");
+    output.prints_err("malformed");
 }
 
 fn versions() -> ApiVersionsRequest {
@@ -94,7 +91,7 @@ fn a_server_stops_at_its_limit_and_says_so(dir: &TestDir) {
     client.send(9, &produce("orders", -1, &batch(&["a", "b", "c"])));
     assert!(client.receive::<ProduceRequest>(9).is_err());
     let output = server.wait().ended(2);
-    assert!(output.err.contains("more than 2 records"), "{}", output.err);
+    output.prints_err("more than 2 records");
 }
 
 fn a_host_that_falls_behind_is_named(dir: &TestDir) {
@@ -104,31 +101,20 @@ fn a_host_that_falls_behind_is_named(dir: &TestDir) {
     server.signal(Signal::CONT);
     assert_eq!(Client::connect(&server.brokers[0]).call(3, &versions()).error_code, 0);
     let output = server.stop().ended(0);
-    assert!(
-        output.err.contains("could not keep up with real time"),
-        "{}",
-        output.err
-    );
+    output.prints_err("could not keep up with real time");
 
     // The command suspends Trial, and then fails like a client whose requests have timed out.
     dir.write("empty.toml", "");
     let command = "kill -STOP $PPID; sleep 2; kill -CONT $PPID; sleep 0.2; exit 1";
     let output =
         CommandOutput::by(real(dir, "run empty.toml --exec --real-time --out out -- sh -c").arg(command)).ended(2);
-    assert!(
-        output.out.contains("could not keep up with real time"),
-        "{}",
-        output.out
-    );
+    output.prints_out("could not keep up with real time");
 }
 
 fn a_port_that_is_taken_is_a_usage_error(dir: &TestDir) {
     let server = Server::start(dir, None);
     let (_, port) = server.brokers[0].split_once(':').unwrap();
     let output = dir.real(&format!("serve --port {port} --out second")).ended(64);
-    assert!(
-        output.err.contains(port) && output.err.contains("--port"),
-        "{}",
-        output.err
-    );
+    output.prints_err(port);
+    output.prints_err("--port");
 }

@@ -23,11 +23,8 @@ fn sink(row: &str, edit: &str) -> String {
 
 fn ids_are_found_within_rows(dir: &TestDir) {
     let run = |row, edit| {
-        exec(
-            dir,
-            "stores",
-            &[(OUTPUTS, &format!("{}, output_match = 'contains'", sink(row, edit)))],
-        )
+        let entry = format!("{}, output_match = 'contains'", sink(row, edit));
+        exec(dir, "stores", &[(OUTPUTS, &entry)])
     };
     let row = "Order &: your order & has shipped";
     run(row, "1i Welcome").ended(0);
@@ -56,11 +53,8 @@ fn a_later_hop_searches_for_the_ids_of_the_source(dir: &TestDir) {
 
 fn a_shared_sink_has_other_rows_but_owes_its_own(dir: &TestDir) {
     let run = |edit, shared| {
-        exec(
-            dir,
-            "stores",
-            &[(OUTPUTS, &format!("{}, shared = {shared}", sink("&", edit)))],
-        )
+        let entry = format!("{}, shared = {shared}", sink("&", edit));
+        exec(dir, "stores", &[(OUTPUTS, &entry)])
     };
     run("1i 77777", true).ended(0);
     run("1i 77777", false).ended(1).prints("invented-output");
@@ -81,14 +75,8 @@ fn at_most_once_is_untested_if_every_row_is_ignored(dir: &TestDir) {
 fn only_selected_records_and_rows_count(dir: &TestDir) {
     let rows = r#"{"id": &, "kind": "seen"}\n{"id": &, "kind": "paid"}"#;
     let run = |edit, keys: &str| {
-        exec(
-            dir,
-            "stores",
-            &[(
-                OUTPUTS,
-                &format!("{}, output_match = 'json:id', {keys}", sink(rows, edit)),
-            )],
-        )
+        let entry = format!("{}, output_match = 'json:id', {keys}", sink(rows, edit));
+        exec(dir, "stores", &[(OUTPUTS, &entry)])
     };
     for by in ["json:kind", "contains"] {
         let paid = format!("only_outputs = {{ by = '{by}', keep = ['paid'] }}");
@@ -113,12 +101,8 @@ fn keys_and_headers_come_from_a_file(dir: &TestDir) {
     let file = "values_file = 'orders.jsonl', envelopes = true, id_field = 'order.id', other_ids = { event = '${id}' }";
     for part in ["key", "header:event"] {
         let matches = format!("match = '{part}', output_match =");
-        exec(
-            dir,
-            "correct",
-            &[(r#"value = '{"order": {"id": ${id}}}'"#, file), ("match =", &matches)],
-        )
-        .ended(0);
+        let edits = [(r#"value = '{"order": {"id": ${id}}}'"#, file), ("match =", &matches)];
+        exec(dir, "correct", &edits).ended(0);
     }
     dir.write("orders.jsonl", "");
     dir.real("replay out/billing/0 --exec").ended(0);

@@ -4,6 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use tests::text::AssertText as _;
+
 use super::real;
 use crate::Test;
 use crate::test_dir::{CommandOutput, TestDir};
@@ -67,10 +69,8 @@ fn assert_absent(folder: &Path, text: &str) {
 fn hunt_and_move(dir: &TestDir, script: &str) -> String {
     dir.write("ci/src/job.sh", r#"echo $$ >"$TRIAL_STATE/pid"; echo broken; exit 1"#);
     let programs = format!("programs = [{{ name = \"job\", command = [\"sh\", {script:?}] }}]");
-    dir.write(
-        "ci/tests/scenario.toml",
-        &format!("{SHORT}{programs}\n[nemesis]\nstart = \"1s\""),
-    );
+    let scenario = format!("{SHORT}{programs}\n[nemesis]\nstart = \"1s\"");
+    dir.write("ci/tests/scenario.toml", &scenario);
     run_in(
         dir,
         "ci",
@@ -105,10 +105,8 @@ fn a_finding_replays_in_a_copy_without_a_repository(dir: &TestDir) {
         .ended(1)
         .prints(SAME);
     // The shrunk duration is a fraction of a second, so a command keeps the trial open until the job is gone.
-    dir.write(
-        "my laptop/a/await.sh",
-        r#"until read -r pid <"$TRIAL_STATE/pid" && ! kill -0 "$pid"; do sleep 0.02; done 2>/dev/null"#,
-    );
+    let text = r#"until read -r pid <"$TRIAL_STATE/pid" && ! kill -0 "$pid"; do sleep 0.02; done 2>/dev/null"#;
+    dir.write("my laptop/a/await.sh", text);
     run_in(
         dir,
         "my laptop/a",
@@ -158,7 +156,8 @@ fn a_committed_finding_is_a_case_of_the_hunt(dir: &TestDir) {
     hunt(0, 0).prints("no committed findings in found");
     dir.write("found/bug.toml", &dir.text("small.toml"));
     hunt(1, 1).prints(SAME);
-    assert!(dir.text("ci/index.html").contains("regressions/bug/0/report.html"));
+    dir.text("ci/index.html")
+        .assert_contains("regressions/bug/0/report.html");
     job(dir, "[ $TRIAL_SEED != 3 ]");
     assert_eq!(hunt(1, 1).last_command(), "trial replay found/bug.toml --seed 3 --exec");
     job(dir, "exit 0");
@@ -171,7 +170,7 @@ fn a_kept_trial_of_a_changed_program_is_another_trial(dir: &TestDir) {
     job(dir, "sleep 1");
     dir.real("run job.toml --exec --out out").ended(0);
     let replay = || dir.real("replay out/job/0 --exec").ended(0);
-    assert!(!replay().err.contains("not the kept trial"));
+    replay().err.assert_lacks("not the kept trial");
     job(dir, "sleep 3");
     replay().prints("not the kept trial");
 }
@@ -274,10 +273,8 @@ fn a_secret_of_the_command_line_comes_from_a_variable(dir: &TestDir) {
 
 fn a_managed_server_prints_only_generated_passwords(dir: &TestDir) {
     let users = r#"users = [{ name = "a", password_env = "GIVEN" }, { name = "b", password_env = "GENERATED" }]"#;
-    dir.write(
-        "sasl.toml",
-        &format!("[security]\nprotocol = \"SASL_PLAINTEXT\"\nmechanisms = [\"PLAIN\"]\n{users}"),
-    );
+    let scenario = format!("[security]\nprotocol = \"SASL_PLAINTEXT\"\nmechanisms = [\"PLAIN\"]\n{users}");
+    dir.write("sasl.toml", &scenario);
     let mut serve = real(dir, "serve sasl.toml --managed --port 0 --no-verdict");
     serve
         .env("GIVEN", "madeup-password")
@@ -286,9 +283,7 @@ fn a_managed_server_prints_only_generated_passwords(dir: &TestDir) {
     let mut server = serve.spawn().unwrap();
     let line = super::line(server.stdout.as_mut().unwrap());
     server.wait().unwrap();
-    assert!(
-        line.contains(r#""GENERATED":"#) && line.contains(r#""inherited":["GIVEN"]"#),
-        "{line}"
-    );
-    assert!(!line.contains("madeup"), "{line}");
+    line.assert_contains(r#""GENERATED":"#);
+    line.assert_contains(r#""inherited":["GIVEN"]"#);
+    line.assert_lacks("madeup");
 }

@@ -26,16 +26,13 @@ fn with_outage(dir: &TestDir, mode: &str, keys: &str, at: &str, settle: &str) ->
     );
     let programs = format!("programs = [{{ {store} }}, {{ restart = 'on-failure', {keys}");
     let ending = format!("settle = '{settle}'\nfaults = [{{ at = '{at}', stop = 'client store/1' }}]");
-    exec(
-        dir,
-        mode,
-        &[
-            (r#""5s""#, "'14s'"),
-            ("rate = 20", "rate = 4"),
-            (r#"settle = "12s""#, &ending),
-            ("programs = [{", &programs),
-        ],
-    )
+    let edits = [
+        (r#""5s""#, "'14s'"),
+        ("rate = 20", "rate = 4"),
+        (r#"settle = "12s""#, &ending),
+        ("programs = [{", &programs),
+    ];
+    exec(dir, mode, &edits)
 }
 
 fn a_dependency_that_is_down_excuses_crashes_for_a_while(dir: &TestDir) {
@@ -70,11 +67,8 @@ fn a_dependency_that_is_down_excuses_a_stall_for_a_while(dir: &TestDir) {
 
 fn a_service_that_fetches_and_stores_nothing_is_stalled(dir: &TestDir) {
     let run = |settle| {
-        exec(
-            dir,
-            "stores-three",
-            &[(OUTPUTS, "sink = 'cat $TRIAL_STATE/rows'"), (r#""12s""#, settle)],
-        )
+        let edits = [(OUTPUTS, "sink = 'cat $TRIAL_STATE/rows'"), (r#""12s""#, settle)];
+        exec(dir, "stores-three", &edits)
     };
     run("'65s'")
         .ended(1)
@@ -87,11 +81,8 @@ fn a_service_that_fetches_and_stores_nothing_is_stalled(dir: &TestDir) {
 fn a_large_batch_gets_time_for_each_record(dir: &TestDir) {
     let ending = "settle = '40s'\nfaults = [{ at = '2s', pause = 'client billing/1' }]";
     let run = |rate| {
-        exec(
-            dir,
-            "prepares-batches",
-            &[("rate = 20", rate), (r#"settle = "12s""#, ending)],
-        )
+        let edits = [("rate = 20", rate), (r#"settle = "12s""#, ending)];
+        exec(dir, "prepares-batches", &edits)
     };
     run("rate = 170").ended(2).prints("`settle` ended");
     run("rate = 90").ended(1).prints("stalled-consumer");

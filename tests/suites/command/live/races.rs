@@ -3,6 +3,8 @@
 
 use std::process::Command;
 
+use tests::text::AssertText as _;
+
 use crate::Test;
 use crate::test_dir::{CommandOutput, TestDir};
 
@@ -57,10 +59,8 @@ fn stalls_lose_an_update_unless_a_lock_is_held(dir: &TestDir) {
     assert_eq!(lost(dir, "-", ""), 0);
     assert_eq!(lost(dir, "- locked", STALL), 0);
     assert!(lost(dir, "-", STALL) > 0);
-    assert!(
-        dir.text("out/job/0/timeline.json")
-            .contains("before `write` on its output")
-    );
+    dir.text("out/job/0/timeline.json")
+        .assert_contains("before `write` on its output");
     let digest = |line: &str| dir.real(line).ended(0).json()[0]["digest"].clone();
     assert_eq!(
         digest("replay out/job/0 --json"),

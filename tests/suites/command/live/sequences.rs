@@ -34,6 +34,12 @@ fn shipping(dir: &TestDir, mode: &str, fault: &str) {
     edit(dir, r#"duration = "5s""#, "duration = '7s'");
 }
 
+/// Writes the billing scenario with [`super::shipping`] as its program, in a mode that writes to a topic.
+fn forwarding(dir: &TestDir, mode: &str, faults: &str) {
+    billing(dir, mode, "at-least-once", faults);
+    edit(dir, "--billing", "--shipping");
+}
+
 fn edit(dir: &TestDir, old: &str, new: &str) {
     let text = dir.text("billing.toml");
     assert!(text.contains(old), "{old}");
@@ -74,8 +80,7 @@ fn assert_leads<'a>(output: &'a CommandOutput, parts: &[&str]) -> &'a str {
 
 /// Runs a mode that writes to a topic, and fails without a fault.
 fn forward(dir: &TestDir, mode: &str) -> CommandOutput {
-    billing(dir, mode, "at-least-once", "");
-    edit(dir, "--billing", "--shipping");
+    forwarding(dir, mode, "");
     dir.real(&format!("{EXEC} --junit junit.xml")).ended(1)
 }
 
@@ -107,14 +112,12 @@ fn a_loss_shows_the_failed_calls_and_the_line_about_the_record(dir: &TestDir) {
         assert_in_order(&steps(&output), &expected);
         assert_in_order(&steps(&output), &["billing/1 received offset", &printed]);
         assert!(steps(&output).len() <= 12, "{}", output.out);
-        assert_leads(
-            &output,
-            &[
-                "sent a connection request to api/1 (refused)",
-                "printed `could not ship",
-                "committed past it",
-            ],
-        );
+        let parts = [
+            "sent a connection request to api/1 (refused)",
+            "printed `could not ship",
+            "committed past it",
+        ];
+        assert_leads(&output, &parts);
         assert_omits(&output, &["before it had", "no cache", "\u{1b}", "exited"]);
     }
 }
@@ -128,16 +131,14 @@ fn a_repeat_shows_the_request_that_was_sent_twice(dir: &TestDir) {
         .prints("billing/1 received it only once")
         .prints("and POST /parcels again at");
     let sent = "billing/1 sent POST /parcels to api/1";
-    assert_in_order(
-        &steps(&output),
-        &[
-            "fault started",
-            sent,
-            "api/1 did send a response",
-            sent,
-            "sent OffsetCommit",
-        ],
-    );
+    let expected = [
+        "fault started",
+        sent,
+        "api/1 did send a response",
+        sent,
+        "sent OffsetCommit",
+    ];
+    assert_in_order(&steps(&output), &expected);
     let exchange = [
         "api/1: received POST /parcels request from billing/1",
         "billing/1: received POST /parcels response from api/1: 201",
@@ -146,17 +147,12 @@ fn a_repeat_shows_the_request_that_was_sent_twice(dir: &TestDir) {
 }
 
 fn a_repeat_shows_every_delivery(dir: &TestDir) {
-    shipping(
-        dir,
-        "retries",
-        "at = '4s', for = '1s', when = 'calls(billing/1, api) >= 1', kill = 'client billing/1'",
-    );
+    let fault = "at = '4s', for = '1s', when = 'calls(billing/1, api) >= 1', kill = 'client billing/1'";
+    shipping(dir, "retries", fault);
     let output = dir.real(EXEC).ended(1);
     let sent = "sent POST /parcels";
-    assert_in_order(
-        &steps(&output),
-        &["delivery 1 of 2", sent, "billing/1 was killed", "delivery 2 of 2", sent],
-    );
+    let expected = ["delivery 1 of 2", sent, "billing/1 was killed", "delivery 2 of 2", sent];
+    assert_in_order(&steps(&output), &expected);
     assert_omits(&output, &["/parcels again"]);
     assert_leads(&output, &[sent, "was killed", "received it again", sent]);
 }
@@ -166,10 +162,8 @@ fn a_loss_shows_the_backlog(dir: &TestDir) {
     edit(dir, "'7s'", "'15s'");
     edit(dir, "rate = 20", "rate = 30");
     let output = dir.real(EXEC).ended(1);
-    assert_in_order(
-        &steps(&output),
-        &["billing/1 was killed", "billing/1 started", "from a backlog of"],
-    );
+    let expected = ["billing/1 was killed", "billing/1 started", "from a backlog of"];
+    assert_in_order(&steps(&output), &expected);
     assert_omits(output.prints("It was working off a backlog"), &["before it had"]);
 }
 
@@ -183,13 +177,10 @@ fn an_early_commit_is_claimed_only_with_evidence(dir: &TestDir) {
     let faults = format!("faults = [{{ {kill} }}]");
     billing(dir, "drops", "at-least-once", &faults);
     let output = dir.real(EXEC).ended(1);
-    assert_omits(
-        output.prints("but never sent an output"),
-        &["before it had", "commits early", "backlog"],
-    );
+    let omitted = ["before it had", "commits early", "backlog"];
+    assert_omits(output.prints("but never sent an output"), &omitted);
 
-    billing(dir, "produces-last", "at-least-once", &faults);
-    edit(dir, "--billing", "--shipping");
+    forwarding(dir, "produces-last", &faults);
     let output = dir.real(EXEC).ended(1);
     output
         .prints("before it had sent the output")
@@ -197,24 +188,20 @@ fn an_early_commit_is_claimed_only_with_evidence(dir: &TestDir) {
 }
 
 fn a_stall_shows_the_last_request_and_line_but_no_old_error(dir: &TestDir) {
-    billing(dir, "stalls", "at-least-once", "");
-    edit(dir, "--billing", "--shipping");
+    forwarding(dir, "stalls", "");
     let output = dir.real(EXEC).ended(1);
     output.prints("the last request of billing/1's producer was Produce to broker 1");
-    assert_in_order(
-        &steps(&output),
-        &[
-            "received offset 3 of orders/0",
-            "printed: the listener ended",
-            "printed: healthy (and ",
-        ],
-    );
+    let expected = [
+        "received offset 3 of orders/0",
+        "printed: the listener ended",
+        "printed: healthy (and ",
+    ];
+    assert_in_order(&steps(&output), &expected);
     assert_omits(&output, &["no cache", "requests of billing/1 failed"]);
 }
 
 fn lines_are_shown_in_real_time_and_from_the_recording(dir: &TestDir) {
-    billing(dir, "discards", "at-least-once", "");
-    edit(dir, "--billing", "--shipping");
+    forwarding(dir, "discards", "");
     let live = steps(&dir.real("run billing.toml --exec --real-time --out out").ended(1));
     assert_in_order(&live, &["billing/1 printed: discarding"]);
     assert_eq!(steps(&dir.real("replay out/billing/0").ended(1)), live);
@@ -223,40 +210,32 @@ fn lines_are_shown_in_real_time_and_from_the_recording(dir: &TestDir) {
 fn the_first_sentence_names_a_neighbours_extra_output_in_every_format(dir: &TestDir) {
     let surplus = "got 2 outputs from one delivery";
     let output = forward(dir, "overwrites");
-    assert_leads(
-        &output,
-        &[
-            "received offset 3",
-            "no output sent",
-            "its neighbour at offset 4",
-            surplus,
-        ],
-    );
+    let parts = [
+        "received offset 3",
+        "no output sent",
+        "its neighbour at offset 4",
+        surplus,
+    ];
+    assert_leads(&output, &parts);
     for file in ["junit.xml", "out/billing/0/report.html"] {
         assert!(dir.text(file).contains(surplus), "{file}");
     }
 }
 
 fn the_first_sentence_says_that_a_service_has_stopped_only_if_it_has(dir: &TestDir) {
-    assert_leads(
-        &forward(dir, "gives-up"),
-        &["billing/1 stopped sending for good, although it kept running"],
-    );
+    let parts = ["billing/1 stopped sending for good, although it kept running"];
+    assert_leads(&forward(dir, "gives-up"), &parts);
     let output = forward(dir, "discards");
-    assert_leads(
-        &output,
-        &["printed `discarding", "that succeeded had an acknowledged output"],
-    );
+    let parts = ["printed `discarding", "that succeeded had an acknowledged output"];
+    assert_leads(&output, &parts);
     assert_omits(&output, &["for good", "rest of the trial", "neighbour"]);
 }
 
 fn the_first_sentence_names_the_missing_topic_but_no_optional_one(dir: &TestDir) {
     assert_leads(&forward(dir, "misroutes"), &["topic refunds does not exist"]);
     let output = forward(dir, "stalls");
-    assert_leads(
-        &output,
-        &["stopped for the rest of the trial", "printed `the listener ended`"],
-    );
+    let parts = ["stopped for the rest of the trial", "printed `the listener ended`"];
+    assert_leads(&output, &parts);
     assert_omits(&output, &["topic optional does not exist"]);
 }
 
@@ -268,10 +247,8 @@ fn the_first_sentence_names_a_position_that_was_never_reset(dir: &TestDir) {
         edit(dir, r#"settle = "12s""#, "settle = '2m'");
         dir.real(EXEC)
     };
-    assert_leads(
-        &run("never-resets").ended(1),
-        &["billing/1 got OFFSET_OUT_OF_RANGE, and did not reset"],
-    );
+    let parts = ["billing/1 got OFFSET_OUT_OF_RANGE, and did not reset"];
+    assert_leads(&run("never-resets").ended(1), &parts);
     run("correct").ended(0);
 }
 
@@ -279,13 +256,11 @@ fn an_error_is_blamed_only_if_the_fault_free_part_lacks_it(dir: &TestDir) {
     let drop = "drop = { from = 'client billing/1', to = 'client api/1', exchange = 'POST /parcels' }";
     shipping(dir, "noisy", &format!("at = '4s', for = '1500ms', {drop}"));
     let output = dir.real(EXEC).ended(1);
-    let lead = assert_leads(
-        &output,
-        &[
-            "POST /parcels to api/1 (no response)",
-            "printed `error: not shipped: timeout`",
-        ],
-    );
+    let parts = [
+        "POST /parcels to api/1 (no response)",
+        "printed `error: not shipped: timeout`",
+    ];
+    let lead = assert_leads(&output, &parts);
     assert!(!lead.contains("metrics"), "{lead}");
     assert_omits(&output, &["api/1: 501"]);
 

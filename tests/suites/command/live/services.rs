@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use tests::text::AssertText as _;
+
 use super::exec::billing;
 use super::real;
 use crate::Test;
@@ -55,11 +57,8 @@ pub(super) fn exec(dir: &TestDir, mode: &str, edits: &[(&str, &str)]) -> Command
 }
 
 fn with_sink(dir: &TestDir, command: &str) -> CommandOutput {
-    exec(
-        dir,
-        "stores",
-        &[(OUTPUTS, &format!("sink = '{command} $TRIAL_STATE/rows'"))],
-    )
+    let entry = format!("sink = '{command} $TRIAL_STATE/rows'");
+    exec(dir, "stores", &[(OUTPUTS, &entry)])
 }
 
 fn a_sink_shows_lost_repeated_and_invented_rows(dir: &TestDir) {
@@ -124,11 +123,8 @@ fn late_rows_are_awaited_before_an_invariant_runs(dir: &TestDir) {
             "invariants = [{{ name = 'copied', command = 'test -s $TRIAL_STATE/late' }}]\n\
              programs = [{{ name = 'copier', command = 'cd $TRIAL_STATE; touch late; sleep 14; {copy} rows >late' }}, "
         );
-        exec(
-            dir,
-            "stores",
-            &[(OUTPUTS, "sink = 'cat $TRIAL_STATE/late'"), ("programs = [", &copier)],
-        )
+        let edits = [(OUTPUTS, "sink = 'cat $TRIAL_STATE/late'"), ("programs = [", &copier)];
+        exec(dir, "stores", &edits)
     };
     run("cat").ended(0);
     run("sed 4d").ended(1).prints("offset 3 of orders/0");
@@ -136,11 +132,8 @@ fn late_rows_are_awaited_before_an_invariant_runs(dir: &TestDir) {
 
 fn each_id_of_a_source_is_owed_a_record(dir: &TestDir) {
     let run = |mode| {
-        exec(
-            dir,
-            mode,
-            &[(r#"input = "orders""#, "source = 'cat $TRIAL_STATE/rows'")],
-        )
+        let edits = [(r#"input = "orders""#, "source = 'cat $TRIAL_STATE/rows'")];
+        exec(dir, mode, &edits)
     };
     run("accepts").ended(0);
     run("accepts-and-drops")
@@ -150,11 +143,8 @@ fn each_id_of_a_source_is_owed_a_record(dir: &TestDir) {
 
 fn outputs_keep_their_order_but_may_be_replayed(dir: &TestDir) {
     let run = |mode, order: &str| {
-        exec(
-            dir,
-            mode,
-            &[(r#"guarantee = "exactly-once""#, &format!("order = '{order}'"))],
-        )
+        let entry = format!("order = '{order}'");
+        exec(dir, mode, &[(r#"guarantee = "exactly-once""#, &entry)])
     };
     run("swaps", "partition")
         .ended(1)
@@ -199,7 +189,7 @@ fn load_and_faults_wait_until_programs_are_ready(dir: &TestDir) {
     };
     for ready in ["{ output = 'Started' }", "'test -e $TRIAL_STATE/up'"] {
         run(ready).ended(0);
-        let record: serde_json::Value = serde_json::from_str(&dir.text("out/billing/0/record.json")).unwrap();
+        let record = dir.json("out/billing/0/record.json");
         let paused_at = record["faults"][0]["from"].as_f64().unwrap();
         assert!((9.0..12.0).contains(&paused_at), "{ready}: {paused_at}");
         // Five seconds of load at 20 orders a second, plus an invoice for each order.
@@ -216,10 +206,8 @@ fn values_come_from_a_file(dir: &TestDir) {
         r#"value = '{"order": {"id": ${id}}}'"#,
         "values_file = 'orders.jsonl', id_field = 'order.id'",
     )];
-    dir.write(
-        "orders.jsonl",
-        "\u{feff}{\"order\": {\"id\": 1}, \"note\": \"5 $\"}\r\n\r\n{\"order\": {\"id\": \"b\"}}\r\n",
-    );
+    let text = "\u{feff}{\"order\": {\"id\": 1}, \"note\": \"5 $\"}\r\n\r\n{\"order\": {\"id\": \"b\"}}\r\n";
+    dir.write("orders.jsonl", text);
     exec(dir, "drops", &edits).ended(1).prints("missing-output");
     fs::remove_file(dir.0.join("orders.jsonl")).unwrap();
     dir.real("replay out/billing/0 --exec").ended(1).prints("reproduced");
@@ -284,10 +272,8 @@ fn a_backlog_is_shrunk_and_explained_like_a_fault(dir: &TestDir) {
         .ended(1);
     output.prints("missing-output").prints("input: burst of");
     let shrunk = finding(dir);
-    assert!(
-        shrunk.contains("schedule") && !shrunk.contains("rate = 100"),
-        "{shrunk}"
-    );
+    shrunk.assert_contains("schedule");
+    shrunk.assert_lacks("rate = 100");
     dir.write("shrunk.toml", &shrunk);
     dir.real("why shrunk.toml --exec --reruns 2 --out why")
         .prints("records/s from shop");
@@ -347,8 +333,8 @@ fn init_says_what_it_could_not_infer(dir: &TestDir) {
     dir.real("init --exec -- sleep 1000")
         .ended(0)
         .prints("The service read no topic");
-    assert!(dir.text("scenario.toml").contains("# source = "));
-    assert!(dir.text("scenario.toml").contains("\nwall_clock = 1"));
+    dir.text("scenario.toml").assert_contains("# source = ");
+    dir.text("scenario.toml").assert_contains("\nwall_clock = 1");
     dir.real("lint scenario.toml").ended(0);
     dir.real("init --exec -- sleep 1000").ended(64).prints("already exists");
 }

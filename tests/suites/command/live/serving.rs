@@ -29,7 +29,7 @@ fn serving_with_control_bind_needs_a_token(dir: &TestDir) {
         let mut command = real(dir, &format!("{GUARDED} --managed"));
         command.env_remove(VARIABLE).envs(token.map(|token| (VARIABLE, token)));
         let output = CommandOutput::by(command.stdin(Stdio::null())).ended(64);
-        assert!(output.err.contains(VARIABLE), "{}", output.err);
+        output.prints_err(VARIABLE);
     }
 }
 
@@ -66,10 +66,8 @@ fn serving_with_a_token_refuses_requests_without_it(dir: &TestDir) {
 }
 
 fn serving_advertises_mapped_ports(dir: &TestDir) {
-    dir.write(
-        "one.toml",
-        "cluster = { brokers = 1, config = { \"offsets.topic.replication.factor\" = 1 } }",
-    );
+    let scenario = "cluster = { brokers = 1, config = { \"offsets.topic.replication.factor\" = 1 } }";
+    dir.write("one.toml", scenario);
     let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let serve = format!("serve one.toml --port {} --advertise-ports 19092", address.port());
     let server = Server::of(real(dir, &serve));
@@ -78,11 +76,7 @@ fn serving_advertises_mapped_ports(dir: &TestDir) {
     assert_eq!(metadata.brokers[0].port, 19092);
 
     let output = CommandOutput::by(&mut real(dir, &format!("{serve},19093"))).ended(64);
-    assert!(
-        output.err.contains("one port for each broker: 1, not 2"),
-        "{}",
-        output.err
-    );
+    output.prints_err("one port for each broker: 1, not 2");
 }
 
 fn serving_without_a_verdict_keeps_nothing(dir: &TestDir) {
@@ -96,7 +90,7 @@ fn serving_without_a_verdict_keeps_nothing(dir: &TestDir) {
 
     dir.write("limited.toml", "limits = { events = 100 }");
     let output = CommandOutput::by(&mut real(dir, "serve limited.toml --port 0 --no-verdict")).ended(2);
-    assert!(output.err.contains("the cluster stopped early"), "{}", output.err);
+    output.prints_err("the cluster stopped early");
 }
 
 fn serving_managed_announces_the_variables_of_exec_and_ends_with_its_input(dir: &TestDir) {

@@ -1,6 +1,7 @@
 //! `trial exec` with many seeds, as in CI.
 
 use reports::run::RunSummary;
+use tests::text::AssertText as _;
 
 use super::real;
 use crate::Test;
@@ -36,10 +37,8 @@ fn exec_writes_what_ci_needs_and_runs_each_seed_once(dir: &TestDir) {
     dir.real("replay trial-runs/ci/job/1").ended(1);
     assert_eq!(trials(dir, "trial-runs/ci"), 3);
     let junit = dir.text("trial-runs/ci/junit.xml");
-    assert!(
-        junit.contains("<failure") && junit.contains(output.last_line()),
-        "{junit}"
-    );
+    junit.assert_contains("<failure");
+    junit.assert_contains(output.last_line());
     let index = dir.text("trial-runs/ci/index.html");
     assert!((0..3).all(|seed| index.contains(&format!("job/{seed}/report.html"))));
 }
@@ -77,7 +76,7 @@ fn exec_starts_no_trial_when_its_time_is_up(dir: &TestDir) {
     exec(dir, "--for 10ms --jobs 1 --junit junit.xml", "sleep 0.1")
         .ended(0)
         .prints("ran 1 seed");
-    assert!(dir.text("junit.xml").contains("tests=\"1\" "));
+    dir.text("junit.xml").assert_contains("tests=\"1\" ");
 }
 
 fn a_single_trial_of_exec_must_show_what_is_expected(dir: &TestDir) {
@@ -98,10 +97,8 @@ fn a_recording_keeps_what_was_allowed(dir: &TestDir) {
 }
 
 fn a_sweep_of_exec_says_what_it_did_not_test(dir: &TestDir) {
-    dir.write(
-        "job.toml",
-        "forbid = ['reprocessed']\nfaults = [{ at = '50s', kill = 'broker 1' }]",
-    );
+    let scenario = "forbid = ['reprocessed']\nfaults = [{ at = '50s', kill = 'broker 1' }]";
+    dir.write("job.toml", scenario);
     exec(dir, "--seeds 0..2 --quiet", "true")
         .ended(2)
         .prints("not checked: job: fault 1 (kill): it never took effect")

@@ -5,6 +5,8 @@ use std::io::ErrorKind;
 use std::net::TcpListener;
 use std::process::Stdio;
 
+use tests::text::AssertText as _;
+
 use super::exec::billing;
 use super::{eventually, real};
 use crate::Test;
@@ -55,10 +57,8 @@ fn a_seed_repeats_a_trial_with_its_output(dir: &TestDir) {
     for line in ["replay first/billing/1 --json", "replay first/billing/1 --exec --json"] {
         assert_eq!(dir.real(line).ended(0).json()[0]["digest"], first[1].0, "{line}");
     }
-    assert!(
-        dir.text("first/billing/0/timeline.json")
-            .contains("billing/1 starts at offset 0")
-    );
+    dir.text("first/billing/0/timeline.json")
+        .assert_contains("billing/1 starts at offset 0");
 }
 
 fn a_command_waits_in_virtual_time_and_injects_faults(dir: &TestDir) {
@@ -86,14 +86,12 @@ fn wall_clock_dates_every_command_but_not_real_time(dir: &TestDir) {
     assert_eq!(dir.text("out/scenario/0/job-1.ready.log"), "2001\n");
     dir.real("run scenario.toml --exec --real-time --out real -- true")
         .ended(0);
-    assert!(!dir.text("real/scenario/0/scenario.toml").contains("1000000000000"));
+    dir.text("real/scenario/0/scenario.toml").assert_lacks("1000000000000");
 }
 
 fn a_service_under_a_shell_gets_the_time_to_stop(dir: &TestDir) {
-    dir.write(
-        "service.sh",
-        "trap 'sleep $1; echo flushed; exit' TERM; echo started; while :; do sleep 0.1; done",
-    );
+    let text = "trap 'sleep $1; echo flushed; exit' TERM; echo started; while :; do sleep 0.1; done";
+    dir.write("service.sh", text);
     for (time, seconds, is_flushed) in [("", 14, true), ("", 16, false), ("--real-time", 1, true)] {
         let program = format!("name = 'job'\ncommand = 'sh service.sh {seconds}; true'\nready.output = 'started'");
         dir.write("stop.toml", &format!("{ONE_BROKER}[[programs]]\n{program}"));
@@ -119,10 +117,8 @@ fn a_clock_fault_reaches_a_program(dir: &TestDir) {
     let programs =
         r#"programs = [{ name = "job", command = "start=$(date +%s); sleep 10; echo $(($(date +%s) - start))" }]"#;
     let fault = r#"faults = [{ at = "5s", clock = { target = "client job/1", jump = "1h" } }]"#;
-    dir.write(
-        "job.toml",
-        &format!("duration = \"20s\"\n{ONE_BROKER}{programs}\n{fault}"),
-    );
+    let scenario = format!("duration = \"20s\"\n{ONE_BROKER}{programs}\n{fault}");
+    dir.write("job.toml", &scenario);
     dir.real("run job.toml --exec --out out --no-strict").ended(0);
     assert_eq!(dir.text("out/job/0/job-1.log"), "3610\n");
     dir.real("run job.toml --exec --real-time --out out")
@@ -150,10 +146,8 @@ fn a_hunt_finds_shrinks_and_explains_a_programs_bug(dir: &TestDir) {
 
 fn without_exec_no_command_of_a_file_runs(dir: &TestDir) {
     let programs = r#"programs = [{ name = "job", command = "touch ran" }]"#;
-    dir.write(
-        "job.toml",
-        &format!("duration = \"3s\"\ntime = \"virtual\"\n{programs}"),
-    );
+    let scenario = format!("duration = \"3s\"\ntime = \"virtual\"\n{programs}");
+    dir.write("job.toml", &scenario);
     for (command, exit) in [
         ("hunt --trials 1", 4),
         ("shrink --seed 0", 64),
@@ -172,7 +166,7 @@ fn a_changed_program_is_reported_as_changed(dir: &TestDir) {
     dir.write("job.toml", &format!("{ONE_BROKER}command = {{ run = \"sh job.sh\" }}"));
     dir.real("shrink job.toml --seed 0 --exec --to small/job.toml --out out")
         .ended(1);
-    assert!(dir.text("small/job.toml").contains("origin = \"job.toml\""));
+    dir.text("small/job.toml").assert_contains("origin = \"job.toml\"");
     let replay = || dir.real("replay small/job.toml --exec");
     replay().ended(1).prints("reproduced: the same signature and digest");
     dir.write("job.sh", "sleep 1; exit 0");
@@ -191,7 +185,7 @@ fn a_failure_that_differs_in_a_second_run_claims_no_seed(dir: &TestDir) {
         .prints("the first difference")
         .prints("changed between the runs: runs")
         .prints("command-failed");
-    assert!(!output.out.contains("--seed"), "{}", output.out);
+    output.out.assert_lacks("--seed");
     dir.real("replay out/scenario/0").ended(1);
 
     // Each run has a state folder of its own.
@@ -216,7 +210,7 @@ fn a_refusal_is_named_after_other_work_only_if_its_error_was_printed(dir: &TestD
     let failing = |command: &str| exec(dir, ONE_BROKER, &format!("{command}; sleep 0.1; exit 1")).ended(1);
     failing(": >/dev/udp/127.0.0.1/8125").prints("(Trial had refused it UDP to 127.0.0.1:8125)");
     let coped = failing("{ : >/dev/udp/127.0.0.1/8125; } 2>/dev/null");
-    assert!(!coped.out.contains("had refused"), "{}", coped.out);
+    coped.out.assert_lacks("had refused");
 }
 
 fn a_connection_to_the_outside_is_refused_and_named(dir: &TestDir) {
@@ -240,10 +234,8 @@ fn no_supervised_process_outlives_a_kill_9(dir: &TestDir) {
             .count()
     };
     let programs = r#"programs = [{ name = "job", command = "sleep 99999 & setsid sleep 99999 & sleep 1; while :; do i=$((i+1)); done" }]"#;
-    dir.write(
-        "programs/job.toml",
-        &format!("{ONE_BROKER}limits = {{ busy = \"10m\" }}\n{programs}"),
-    );
+    let scenario = format!("{ONE_BROKER}limits = {{ busy = \"10m\" }}\n{programs}");
+    dir.write("programs/job.toml", &scenario);
     let mut command = real(dir, "run programs/job.toml --exec --out out");
     let mut trial = command.env("TMPDIR", &dir.0).stdout(Stdio::null()).spawn().unwrap();
     eventually("all have started", || (count() >= 3).then_some(()));

@@ -1,6 +1,6 @@
 //! The runbook of `trial drill`, for a real cluster of Kafka 3.9.2. `tests/interop/test_runbook.py` runs its commands.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::Test;
 use crate::test_dir::TestDir;
@@ -37,7 +37,7 @@ fn a_described_cluster_gets_a_runbook_and_passes_once_that_was_followed(dir: &Te
     let racks = ["a", "b", "c", "a"];
     let mut planned = Vec::new();
     for file in dir.files().iter().filter(|file| file.contains("-plan-")) {
-        let plan: Value = serde_json::from_str(&dir.text(file)).unwrap();
+        let plan = dir.json(file);
         for partition in plan["partitions"].as_array().unwrap() {
             let replicas = partition["replicas"].as_array().unwrap().iter();
             let mut spread = Vec::from_iter(replicas.map(|broker| racks[broker.as_u64().unwrap() as usize - 1]));
