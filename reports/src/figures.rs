@@ -232,14 +232,6 @@ impl Figure {
         }
     }
 
-    pub fn unit(self) -> &'static str {
-        match self {
-            Figure::Throughput => "records/s",
-            Figure::PeakLag => "records",
-            Figure::Recovery => "s",
-        }
-    }
-
     pub fn is_higher_better(self) -> bool {
         self == Figure::Throughput
     }

@@ -1,6 +1,7 @@
 //! The capacity plot: how latency rises with the rate, until a design cannot keep up.
 
-use super::drawing::{Anchor, Colour, Drawing, HEIGHT, Text};
+use super::drawing::{Anchor, Drawing, HEIGHT, Text};
+use super::frame::GRID;
 use super::latency::{P50, P99, colour, ends};
 use super::sheet::{BAD, BOTTOM, INK, LEFT, LEGEND, MARGIN, QUIET, RIGHT, SMALL};
 use super::ticks;
@@ -9,7 +10,6 @@ use crate::latency::{Percentiles, Span};
 use crate::numbers::{decimal, short};
 
 const TOP: f64 = 110.0;
-const GRID: Colour = Colour::hex(0xe3_e6ea);
 
 /// The plot of a capacity search. `points` must be sorted by rate.
 pub fn drawing(name: &str, points: &[Point]) -> Drawing {

@@ -1,6 +1,7 @@
 //! Plots several runs side by side: their throughput and lag, and other quantities where those are relevant.
 
-use super::drawing::{Anchor, Colour, Drawing, HEIGHT, Shape, Text, WIDTH};
+use super::drawing::{Anchor, Colour, Drawing, HEIGHT, Text, WIDTH};
+use super::frame::{AXIS, GRID};
 use super::lag::{HOT, OTHERS};
 use super::operations::{self, CROSS_ZONE, Line, RECEIVED, SENT, THROTTLE_TIME, TO_COPY, Unit};
 use super::sheet::{INK, QUIET, SMALL};
@@ -13,8 +14,6 @@ use crate::record::RunRecord;
 const MARGIN: f64 = 28.0;
 /// The top edge of the first row of cells.
 const TOP: f64 = 88.0;
-const GRID: Colour = Colour::hex(0xe3_e6ea);
-const AXIS: Colour = Colour::hex(0x9a_a1ab);
 /// The colour of all partitions except the worst.
 const OTHER: Colour = Colour::hex(0x8a_9bb5);
 /// The height of a run's throughput strip.
@@ -298,11 +297,7 @@ impl Panel {
         if let Some(anomaly) = chart::anomalies(record).first() {
             let colour = marks::colour_of(anomaly.kind);
             for time in &anomaly.times {
-                drawing.shapes.push(Shape::Disc {
-                    at: self.at(*time, 0.0),
-                    radius: 3.0,
-                    colour,
-                });
+                drawing.disc(self.at(*time, 0.0), 3.0, colour);
             }
             let label = Text::new((self.right, self.bottom - 6.0), LABEL, colour, anomaly.label.as_str());
             drawing.text(label.bold().anchored(Anchor::End));
@@ -356,11 +351,11 @@ impl Panel {
                 && worst > 0
                 && let Some(bucket) = records.iter().rposition(|records| *records == worst)
             {
-                drawing.shapes.push(Shape::Disc {
-                    at: self.at((bucket + 1) as f64 * record.bucket_seconds, worst as f64),
-                    radius: 4.0,
-                    colour: HOT,
-                });
+                drawing.disc(
+                    self.at((bucket + 1) as f64 * record.bucket_seconds, worst as f64),
+                    4.0,
+                    HOT,
+                );
             }
         }
     }

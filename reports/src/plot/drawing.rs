@@ -167,6 +167,10 @@ impl Drawing {
         });
     }
 
+    pub fn disc(&mut self, at: Point, radius: f64, colour: Colour) {
+        self.shapes.push(Shape::Disc { at, radius, colour });
+    }
+
     pub fn text(&mut self, text: Text) {
         self.shapes.push(Shape::Text(text));
     }

@@ -1,7 +1,7 @@
 //! The events labelled above a plot: faults as bands, and recovery, misses, findings and lost or duplicated records as
 //! vertical lines.
 
-use super::drawing::{Colour, Drawing, Shape, Text};
+use super::drawing::{Colour, Drawing, Text};
 use super::lanes::{self, Extent};
 use super::sheet::{BAD, BOTTOM, GOOD, LEFT, LEGEND, RIGHT, SMALL, Timeline};
 use super::{marks, text};
@@ -260,11 +260,7 @@ impl Event {
             label = label.bold();
         }
         for x in &self.dots {
-            drawing.shapes.push(Shape::Disc {
-                at: (*x, bottom - 1.0),
-                radius: 3.0,
-                colour: self.colour,
-            });
+            drawing.disc((*x, bottom - 1.0), 3.0, self.colour);
         }
         drawing.text(label);
     }

@@ -125,6 +125,11 @@ impl Frame {
         (x, BOTTOM - (BOTTOM - self.top - self.headroom) * height)
     }
 
+    /// The points of a curve that starts at zero when the run begins.
+    pub fn curve_from_origin(&self, points: impl Iterator<Item = Point>) -> Vec<Point> {
+        std::iter::once(self.at(0.0, 0.0)).chain(points).collect()
+    }
+
     /// Whether a value lies beyond the axis.
     pub fn clips(&self, value: f64) -> bool {
         value > self.max
@@ -158,12 +163,8 @@ impl Frame {
         let every = (AXIS_TEXT / (lower - upper)).ceil().max(1.0) as usize;
         for (row, name) in rows.iter().enumerate().step_by(every) {
             let (upper, lower) = self.row(row);
-            let label = Text::new(
-                (LEFT - 10.0, (upper + lower) / 2.0 + 4.5),
-                AXIS_TEXT,
-                QUIET,
-                name.as_str(),
-            );
+            let baseline = (upper + lower) / 2.0 + 4.5;
+            let label = Text::new((LEFT - 10.0, baseline), AXIS_TEXT, QUIET, name.as_str());
             drawing.text(label.anchored(Anchor::End));
         }
         let unit = Text::new((LEFT - 10.0, self.top - 8.0), AXIS_TEXT, INK, unit);
@@ -224,27 +225,16 @@ fn heading(drawing: &mut Drawing, record: &RunRecord) -> f64 {
     let left = MARGIN + 16.0;
     let max_width = LEGEND_END - left;
     let mut y = 44.0;
-    drawing.text(
-        Text::new(
-            (left, y),
-            22.0,
-            INK,
-            text::cut(&outcome.to_string(), 22.0, true, max_width),
-        )
-        .bold(),
-    );
+    let headline = text::cut(&outcome.to_string(), 22.0, true, max_width);
+    drawing.text(Text::new((left, y), 22.0, INK, headline).bold());
     let counts = &record.details.account;
     let worst = Count::ANOMALIES.iter().find_map(|count| counts.sentence(*count));
     let name = text::cut_front(&record.scenario, 15.0, false, max_width / 2.0);
     let trial = format!("{name}, seed {}", record.seed);
     let caption = Vec::from_iter([trial].into_iter().chain(worst)).join(" · ");
     y += 24.0;
-    drawing.text(Text::new(
-        (left, y),
-        15.0,
-        INK,
-        text::cut(&caption, 15.0, false, max_width),
-    ));
+    let caption = text::cut(&caption, 15.0, false, max_width);
+    drawing.text(Text::new((left, y), 15.0, INK, caption));
     for line in text::wrap(&record.teaches, 15.0, 940.0, 4) {
         y += 22.0;
         drawing.text(Text::new((left, y), 15.0, QUIET, line));

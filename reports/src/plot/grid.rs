@@ -1,6 +1,6 @@
 //! Plots the figures of a settings grid: a row for each combination of settings, and a panel for each figure.
 
-use super::drawing::{Colour, Drawing, Shape, Text, WIDTH};
+use super::drawing::{Colour, Drawing, Text, WIDTH};
 use super::sheet::{BAD, GOOD, INK, MARGIN, QUIET, SMALL};
 use super::text;
 use crate::run::grid::{Column, Grid, Row};
@@ -95,11 +95,7 @@ fn panel(drawing: &mut Drawing, column: &Column, rows: &[Row<'_>], left: f64, wi
             colour.alpha(0.7),
         );
         if let Some(median) = entry.median {
-            drawing.shapes.push(Shape::Disc {
-                at: (x(median), y),
-                radius: 5.5,
-                colour,
-            });
+            drawing.disc((x(median), y), 5.5, colour);
         }
     }
 }

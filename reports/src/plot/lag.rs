@@ -157,11 +157,7 @@ pub(super) fn drawing_of(
                 marks::range(&mut drawing, lowest.zip(highest), colour.alpha(0.2));
             }
             let points = series.records.iter().enumerate().map(at_end);
-            drawing.line(
-                std::iter::once(frame.at(0.0, 0.0)).chain(points).collect(),
-                colour,
-                width,
-            );
+            drawing.line(frame.curve_from_origin(points), colour, width);
         }
     }
     if let Some(hot) = hot {
@@ -297,11 +293,7 @@ fn label_hot(drawing: &mut Drawing, frame: &Frame, record: &RunRecord, hot: &Lin
         (middle + half + 5.0, baseline + 4.0),
         white,
     );
-    drawing.shapes.push(Shape::Disc {
-        at: (x, y),
-        radius: 5.0,
-        colour: HOT,
-    });
+    drawing.disc((x, y), 5.0, HOT);
     drawing.text(
         Text::new((middle, baseline), 14.0, INK, caption)
             .bold()
@@ -351,12 +343,7 @@ fn legend(drawing: &mut Drawing, frame: &Frame, record: &RunRecord, ranked: &Ran
         drawing.rect((LEGEND, y - 11.0), (LEGEND + 22.0, y + 1.0), REST);
         let peak = ranked.rest.iter().map(|series| peak(record, series)).max().unwrap_or(0);
         let name = format!("range of {} others", ranked.rest.len());
-        entries.push(Entry {
-            y,
-            name,
-            figure: thousands(peak),
-            bold: false,
-        });
+        entries.push(Entry::new(y, name, thousands(peak)));
     }
     let header = if chart::start_up(record) > 0.0 {
         "peak after start-up"
@@ -374,6 +361,17 @@ pub(super) struct Entry {
     pub name: String,
     pub figure: String,
     pub bold: bool,
+}
+
+impl Entry {
+    pub fn new(y: f64, name: String, figure: String) -> Entry {
+        Entry {
+            y,
+            name,
+            figure,
+            bold: false,
+        }
+    }
 }
 
 /// Writes the legend's names untruncated, with the figures in a column beside them.

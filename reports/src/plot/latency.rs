@@ -1,6 +1,6 @@
 //! Latency plots: over time, and as a distribution.
 
-use super::drawing::{Colour, Drawing, Point, Shape, Text};
+use super::drawing::{Colour, Drawing, Point, Text};
 use super::frame::{Frame, Values, title};
 use super::lag::OTHERS;
 use super::marks::layered_width;
@@ -105,11 +105,7 @@ pub(super) fn line(
         match value {
             Some(value) => points.push(frame.at((bucket as f64 + 0.5) * width, value)),
             None => match core::mem::take(&mut points)[..] {
-                [at] => drawing.shapes.push(Shape::Disc {
-                    at,
-                    radius: thickness / 2.0 + 0.5,
-                    colour,
-                }),
+                [at] => drawing.disc(at, thickness / 2.0 + 0.5, colour),
                 ref points => drawing.line(points.to_vec(), colour, thickness),
             },
         }

@@ -1,6 +1,6 @@
 //! The plot of a missed measure: its values, its bounds, and the moment of the miss.
 
-use super::drawing::{Colour, Drawing, Shape, Text};
+use super::drawing::{Colour, Drawing, Text};
 use super::frame::{Frame, Values, title};
 use super::sheet::{BAD, INK, LEGEND, LEGEND_END, QUIET};
 use super::text;
@@ -31,20 +31,14 @@ pub fn drawing(record: &RunRecord, measured: &Measured, miss: &Miss) -> Drawing 
     {
         let points: Vec<_> = stretch.iter().map(|(at, value)| frame.at(*at, *value)).collect();
         match points[..] {
-            [at] => drawing.shapes.push(Shape::Disc {
-                at,
-                radius: 2.5,
-                colour: VALUE,
-            }),
+            [at] => drawing.disc(at, 2.5, VALUE),
             _ => drawing.line(points, VALUE, 2.4),
         }
     }
     let moment = miss.points.iter().find(|(at, _)| *at >= miss.at).or(miss.points.last());
-    drawing.shapes.extend(moment.map(|(at, value)| Shape::Disc {
-        at: frame.at(*at, *value),
-        radius: 5.0,
-        colour: BAD,
-    }));
+    if let Some((at, value)) = moment {
+        drawing.disc(frame.at(*at, *value), 5.0, BAD);
+    }
     let mut y = frame.legend_top();
     drawing.dashes((LEGEND, y - 4.5), (LEGEND + 22.0, y - 4.5), BAD, 2.0);
     drawing.text(Text::new(

@@ -23,6 +23,7 @@ pub type Line = (String, Vec<Option<f64>>);
 
 #[derive(Clone, Copy)]
 pub enum Unit {
+    Bytes,
     BytesPerSecond,
     Records,
     RequestsPerSecond,
@@ -33,6 +34,7 @@ impl Unit {
     /// The name and factor of the largest unit in which `max` is at least 10, since axis ticks are integers.
     pub fn multiple(self, max: f64) -> (&'static str, f64) {
         let multiples: &[(&str, f64)] = match self {
+            Unit::Bytes => &[("GB", 1e9), ("MB", 1e6), ("kB", 1e3), ("B", 1.0)],
             Unit::BytesPerSecond => &[("GB/s", 1e9), ("MB/s", 1e6), ("kB/s", 1e3), ("B/s", 1.0)],
             Unit::Records => &[("records", 1.0)],
             Unit::RequestsPerSecond => &[("requests/s", 1.0)],
@@ -44,6 +46,7 @@ impl Unit {
 
     fn show(self, value: f64) -> String {
         match self {
+            Unit::Bytes => size(value as u64),
             Unit::BytesPerSecond => format!("{}/s", size(value as u64)),
             Unit::Records | Unit::RequestsPerSecond => thousands(value as u64),
             Unit::Millis => time(value),
@@ -81,13 +84,8 @@ pub const THROTTLE_TIME: Chart = Chart {
     subtitle: "the longest, per client",
     unit: Unit::Millis,
     lines: |record| {
-        Vec::from_iter(
-            record
-                .operations
-                .throttles
-                .iter()
-                .map(|it| line(&it.client, &it.millis)),
-        )
+        let throttles = record.operations.throttles.iter();
+        throttles.map(|it| line(&it.client, &it.millis)).collect()
     },
 };
 
@@ -167,12 +165,7 @@ fn drawing(chart: &Chart, record: &RunRecord) -> Option<Drawing> {
         drawing.line(points.collect(), colour, 1.8);
         y += 21.0;
         drawing.line(vec![(LEGEND, y - 4.5), (LEGEND + 22.0, y - 4.5)], colour, 2.5);
-        entries.push(Entry {
-            y,
-            name: line.0.clone(),
-            figure: chart.unit.show(peak(line)),
-            bold: false,
-        });
+        entries.push(Entry::new(y, line.0.clone(), chart.unit.show(peak(line))));
     }
     list(&mut drawing, &frame, "peak", entries);
     if hidden > 0 {

@@ -52,12 +52,7 @@ pub fn drawing(record: &RunRecord) -> Drawing {
             colour,
             LAST_STABLE_OFFSET,
         );
-        entries.push(Entry {
-            y,
-            name: series.partition.clone(),
-            figure: thousands(widest(series)),
-            bold: false,
-        });
+        entries.push(Entry::new(y, series.partition.clone(), thousands(widest(series))));
     }
     list(&mut drawing, &frame, "widest gap", entries);
     let more = (record.stable.len() - shown.len()) as u64;

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use super::drawing::{Drawing, Text};
 use super::frame::{Frame, Values, title};
 use super::lag::{Entry, OTHERS, list};
+use super::operations::Unit;
 use super::sheet::{BAD, LEGEND, QUIET, RIGHT, SMALL};
 use crate::numbers::{counted, size, thousands};
 use crate::record::{DiskSeries, RunRecord};
@@ -14,8 +15,6 @@ const WIDTH: f64 = 2.0;
 const NEAR: f64 = 0.5;
 /// The height of the tick that marks a deletion. Each broker's ticks are stacked above those of the previous broker.
 const TICK: f64 = 7.0;
-/// The units of an axis, in bytes.
-const UNITS: [(&str, f64); 4] = [("GB", 1e9), ("MB", 1e6), ("kB", 1e3), ("B", 1.0)];
 
 /// The plot of a run's storage.
 pub fn drawing(record: &RunRecord) -> Drawing {
@@ -25,7 +24,7 @@ pub fn drawing(record: &RunRecord) -> Drawing {
     let max_used = disks.first().map_or(0, |(peak, _)| *peak);
     let limit = record.disk_size.filter(|limit| max_used as f64 >= NEAR * *limit as f64);
     let max = max_used.max(limit.unwrap_or(0)) as f64;
-    let (unit, factor) = unit(max);
+    let (unit, factor) = Unit::Bytes.multiple(max);
     let values = Values {
         title: "Storage",
         subtitle: "disk usage per broker",
@@ -47,12 +46,7 @@ pub fn drawing(record: &RunRecord) -> Drawing {
         drawing.dashes((left, height), (right, height), BAD, WIDTH);
         y += 21.0;
         drawing.dashes((LEGEND, y - 4.5), (LEGEND + 22.0, y - 4.5), BAD, WIDTH);
-        entries.push(Entry {
-            y,
-            name: "disk size".to_owned(),
-            figure: size(limit),
-            bold: false,
-        });
+        entries.push(Entry::new(y, "disk size".to_owned(), size(limit)));
     }
     let mut floor = 0.0;
     for (index, ((peak, disk), colour)) in disks.iter().zip(OTHERS).enumerate() {
@@ -66,7 +60,7 @@ pub fn drawing(record: &RunRecord) -> Drawing {
         };
         let points = disk.bytes.iter().enumerate().map(at_end);
         drawing.line(
-            std::iter::once(frame.at(0.0, 0.0)).chain(points).collect(),
+            frame.curve_from_origin(points),
             colour,
             super::marks::layered_width(index, disks.len()),
         );
@@ -74,12 +68,7 @@ pub fn drawing(record: &RunRecord) -> Drawing {
         drawing.line(vec![(LEGEND, y - 4.5), (LEGEND + 22.0, y - 4.5)], colour, 2.5);
         let segments = disk.segments.iter().max();
         let segments = segments.map_or_else(String::new, |max_used| format!(" · {}", thousands(*max_used)));
-        entries.push(Entry {
-            y,
-            name: disk.node.clone(),
-            figure: size(*peak) + &segments,
-            bold: false,
-        });
+        entries.push(Entry::new(y, disk.node.clone(), size(*peak) + &segments));
     }
     list(&mut drawing, &frame, header, entries);
     if let Some(more) = disks.len().checked_sub(OTHERS.len()).filter(|more| *more > 0) {
@@ -96,10 +85,4 @@ pub fn drawing(record: &RunRecord) -> Drawing {
 
 fn peak(disk: &DiskSeries) -> u64 {
     disk.bytes.iter().copied().max().unwrap_or(0)
-}
-
-/// The largest unit in which `max` is at least 10, since axis ticks are integers.
-fn unit(max: f64) -> (&'static str, f64) {
-    let fits = UNITS.iter().find(|(_, factor)| max >= 10.0 * factor);
-    *fits.unwrap_or(&UNITS[UNITS.len() - 1])
 }

@@ -1,6 +1,7 @@
 //! Figures of several cases side by side: a row for each case, a column for each figure, a bar for each value.
 
-use super::drawing::{Colour, Drawing, Text, WIDTH};
+use super::drawing::{Drawing, Text, WIDTH};
+use super::frame::GRID;
 use super::lag::OTHERS;
 use super::sheet::{INK, MARGIN, QUIET};
 use super::text;
@@ -9,7 +10,6 @@ use crate::numbers::{decimal, size, time};
 const TOP: f64 = 132.0;
 const ROW: f64 = 44.0;
 const BAR: f64 = 20.0;
-const GRID: Colour = Colour::hex(0xe3_e6ea);
 
 /// The contents of a table plot.
 #[derive(Clone, PartialEq, Debug)]

@@ -3,22 +3,26 @@ use std::fs;
 use super::drawing::Shape;
 use super::*;
 use crate::latency::Span;
-use crate::record::tests::{HANG, day_with_hang, distribution, sample, scratch};
+use crate::record::tests::{HANG, day_with_hang, distribution, fault, sample, scratch};
 use crate::record::{
-    DelaySeries, DiskSeries, FaultBand, FindingLine, GroupSeries, GroupTotals, LagSeries, LatencyPart, LatencySeries,
-    OwnerBand, PartitionLag, Throughput, Totals,
+    DelaySeries, DiskSeries, FindingLine, GroupSeries, GroupTotals, LagSeries, LatencyPart, LatencySeries, OwnerBand,
+    PartitionLag, Throughput, Totals,
 };
 use crate::verdict::Word;
+
+/// The value in the middle of each bucket of a [`run`].
+fn buckets<T>(value: impl Fn(f64) -> T) -> Vec<T> {
+    (0..130).map(|bucket| value((bucket as f64 + 0.5) * 0.5)).collect()
+}
 
 /// A run with a minute of load and a few quiet seconds. `rate(second)` gives the throughput in records per second, and
 /// `lag(partition, second)` each partition's lag.
 fn run(partitions: usize, rate: impl Fn(f64) -> [f64; 3], lag: impl Fn(usize, f64) -> u64) -> RunRecord {
-    let seconds = |bucket: usize| (bucket as f64 + 0.5) * 0.5;
-    let series = |which: usize| (0..130).map(|bucket| rate(seconds(bucket))[which]).collect();
+    let series = |which: usize| buckets(|at| rate(at)[which]);
     let lags = |partition: usize| LagSeries {
         consumer: "readers".into(),
         partition: format!("orders/{partition}"),
-        records: (0..130).map(|bucket| lag(partition, seconds(bucket))).collect(),
+        records: buckets(|at| lag(partition, at)),
     };
     RunRecord {
         scenario: "performance/steady-load".into(),
@@ -26,7 +30,6 @@ fn run(partitions: usize, rate: impl Fn(f64) -> [f64; 3], lag: impl Fn(usize, f6
         seed: 42,
         verdict: Word::Pass,
         signature: None,
-        title: None,
         evidence: String::new(),
         digest: "8f3a11c09d27e4b6".into(),
         sim_seconds: 65.0,
@@ -42,7 +45,6 @@ fn run(partitions: usize, rate: impl Fn(f64) -> [f64; 3], lag: impl Fn(usize, f6
         measures: vec![],
         untested: vec![],
         faults: vec![],
-        bucket_seconds: 0.5,
         healed_at: Some(60.0),
         throughput: Throughput {
             produced: series(0),
@@ -52,11 +54,15 @@ fn run(partitions: usize, rate: impl Fn(f64) -> [f64; 3], lag: impl Fn(usize, f6
         lag: (0..partitions).map(lags).collect(),
         groups: vec![],
         storage: vec![],
-        stable: vec![],
         disk_size: None,
         latencies: vec![],
         ..sample()
     }
+}
+
+/// The rates `loaded` during the minute of load, and zero afterwards.
+fn under_load(at: f64, loaded: [f64; 3]) -> [f64; 3] {
+    if at < 60.0 { loaded } else { [0.0; 3] }
 }
 
 /// Deterministic pseudo-random noise.
@@ -107,20 +113,12 @@ fn faulty() -> RunRecord {
         "slow disk broker 3, 10 times",
         "pause client readers/1",
     ];
-    let fault = |number: usize| {
+    let nth = |number: usize| {
         let from = 3.0 + 4.4 * number as f64;
-        FaultBand {
-            name: names[number % 4].into(),
-            from,
-            to: from + 2.0 + number as f64 % 5.0,
-        }
+        fault(names[number % 4], from, from + 2.0 + number as f64 % 5.0)
     };
-    let mut faults: Vec<_> = (0..11).map(fault).collect();
-    faults.push(FaultBand {
-        name: "link broker 1 to broker 2: drop 2 %, delay 40 ms".into(),
-        from: 0.0,
-        to: 60.0,
-    });
+    let mut faults: Vec<_> = (0..11).map(nth).collect();
+    faults.push(fault("link broker 1 to broker 2: drop 2 %, delay 40 ms", 0.0, 60.0));
     let finding = FindingLine {
         time_ns: 44_250_000_000,
         ..sample().findings[0].clone()
@@ -146,17 +144,11 @@ fn hot() -> RunRecord {
         3 => (100_000.0 - (at - 60.0) * 6_000.0) as u64,
         _ => (90.0 + 80.0 * ripple(at + partition as f64 * 0.7)) as u64,
     };
-    let record = run(
-        8,
-        |at| {
-            if at < 60.0 {
-                [8_000.0, 8_000.0, 6_300.0]
-            } else {
-                [0.0, 0.0, 2_000.0]
-            }
-        },
-        lag,
-    );
+    let rate = |at: f64| match at < 60.0 {
+        true => [8_000.0, 8_000.0, 6_300.0],
+        false => [0.0, 0.0, 2_000.0],
+    };
+    let record = run(8, rate, lag);
     RunRecord {
         scenario: "performance/hot-key".into(),
         teaches: "One hot key fills one partition: its consumer falls behind while all the others idle.".into(),
@@ -177,31 +169,17 @@ fn many() -> RunRecord {
         let caught_up = if at > 45.0 { 0.0 } else { backlog };
         (base + caught_up) as u64
     };
-    let mut record = run(
-        60,
-        |at| {
-            if at < 60.0 {
-                [90_000.0, 89_000.0 + 900.0 * ripple(at), 87_000.0]
-            } else {
-                [0.0; 3]
-            }
-        },
-        lag,
-    );
+    let rate = |at| under_load(at, [90_000.0, 89_000.0 + 900.0 * ripple(at), 87_000.0]);
+    let mut record = run(60, rate, lag);
     for (number, lag) in record.lag.iter_mut().enumerate() {
-        lag.consumer = if number % 2 == 0 {
-            "billing".into()
-        } else {
-            "analytics".into()
-        };
+        lag.consumer = ["billing", "analytics"][number % 2].into();
     }
-    let fault = |number: usize| FaultBand {
-        name: format!("kill broker {}", number % 5 + 1),
-        from: 1.0 + 1.4 * number as f64,
-        to: 4.0 + 1.4 * number as f64,
+    let nth = |number: usize| {
+        let delay = 1.4 * number as f64;
+        fault(format!("kill broker {}", number % 5 + 1), 1.0 + delay, 4.0 + delay)
     };
     RunRecord {
-        faults: (0..40).map(fault).collect(),
+        faults: (0..40).map(nth).collect(),
         scenario: "chaos/many-partitions".into(),
         ..record
     }
@@ -210,33 +188,14 @@ fn many() -> RunRecord {
 /// Four programs share twelve partitions. One joins late, one is killed, and its partitions move twice, so that for a
 /// while two programs own the same partitions. Some records fail, a few of them permanently.
 fn shared() -> RunRecord {
-    let rate = |at: f64| {
-        if at < 60.0 {
-            [2_400.0, 2_400.0, 2_380.0]
-        } else {
-            [0.0; 3]
-        }
-    };
-    let record = run(12, rate, |_, _| 8);
-    let buckets = |value: fn(f64) -> f64| {
-        (0..130)
-            .map(|bucket| value((bucket as f64 + 0.5) * 0.5))
-            .collect::<Vec<f64>>()
-    };
+    let record = run(12, |at| under_load(at, [2_400.0, 2_400.0, 2_380.0]), |_, _| 8);
+    let while_working = |at: f64, rate: f64| if (3.0..=61.0).contains(&at) { rate } else { 0.0 };
     let lag = |partition: usize| PartitionLag {
         partition: format!("orders/{partition}"),
-        records: (0..130)
-            .map(|bucket| {
-                let at = (bucket as f64 + 0.5) * 0.5;
-                let stalled = partition % 4 == 2 && (24.0..33.0).contains(&at);
-                let backlog = if stalled {
-                    (at - 24.0) * 200.0
-                } else {
-                    30.0 + 20.0 * ripple(at + partition as f64)
-                };
-                backlog as u64
-            })
-            .collect(),
+        records: buckets(|at| match partition % 4 == 2 && (24.0..33.0).contains(&at) {
+            true => ((at - 24.0) * 200.0) as u64,
+            false => (30.0 + 20.0 * ripple(at + partition as f64)) as u64,
+        }),
     };
     let band = |partition: usize, owner: usize, from: f64, to: f64| OwnerBand {
         partition: format!("orders/{partition}"),
@@ -263,20 +222,8 @@ fn shared() -> RunRecord {
             skipped: 0,
             rebalances: 4,
         },
-        processed: buckets(|at| {
-            if !(3.0..=61.0).contains(&at) {
-                0.0
-            } else {
-                2_380.0 + 90.0 * ripple(at)
-            }
-        }),
-        retried: buckets(|at| {
-            if !(3.0..=61.0).contains(&at) {
-                0.0
-            } else {
-                48.0 + 30.0 * ripple(at + 5.0)
-            }
-        }),
+        processed: buckets(|at| while_working(at, 2_380.0 + 90.0 * ripple(at))),
+        retried: buckets(|at| while_working(at, 48.0 + 30.0 * ripple(at + 5.0))),
         dead_lettered: buckets(|at| if (20.0..40.0).contains(&at) { 6.0 } else { 0.0 }),
         lag: (0..12).map(lag).collect(),
         owners,
@@ -284,15 +231,10 @@ fn shared() -> RunRecord {
         owners_from: 0.0,
         idle: 0,
     };
-    let fault = FaultBand {
-        name: "pause client billing/3".into(),
-        from: 24.0,
-        to: 33.0,
-    };
     RunRecord {
         scenario: "groups/paused-member".into(),
         teaches: "A member that stands still for longer than its session timeout loses its partitions; what it does before it learns of that cannot be committed.".into(),
-        faults: vec![fault],
+        faults: vec![fault("pause client billing/3", 24.0, 33.0)],
         groups: vec![group],
         ..record
     }
@@ -333,13 +275,10 @@ fn nothing() -> RunRecord {
 
 /// More simultaneous faults than there are lanes for labels, with long names everywhere.
 fn storm() -> RunRecord {
-    let fault = |number: usize| FaultBand {
-        name: format!(
-            "partition broker {number}, broker {} | the controller, leader of orders/{number}",
-            number + 1
-        ),
-        from: 0.4 * number as f64,
-        to: 0.4 * number as f64 + if number.is_multiple_of(3) { 0.0 } else { 9.0 },
+    let nth = |number: usize| {
+        let (next, from) = (number + 1, 0.4 * number as f64);
+        let name = format!("partition broker {number}, broker {next} | the controller, leader of orders/{number}");
+        fault(name, from, from + if number.is_multiple_of(3) { 0.0 } else { 9.0 })
     };
     let mut record = faulty();
     for (number, lag) in record.lag.iter_mut().enumerate() {
@@ -351,37 +290,28 @@ fn storm() -> RunRecord {
         signature: Some("R6: the high watermark advanced beyond what the maximal ISR holds ".repeat(4)),
         teaches: "Everything that can break breaks at once, and again. ".repeat(12),
         seed: u64::MAX,
-        faults: (0..150).map(fault).collect(),
+        faults: (0..150).map(nth).collect(),
         ..record
     }
 }
 
 fn all() -> [(&'static str, RunRecord); 8] {
-    let (calm, faulty, hot, many, storm, nothing) = (calm(), faulty(), hot(), many(), storm(), nothing());
+    let mut crowd = crowd();
+    crowd.storage = disks(20);
+    crowd.stable = (0..6).map(held_back).collect();
+    let mut calm = calm();
+    calm.storage = disks(3);
+    calm.disk_size = Some(15_000_000);
+    calm.latencies = latencies();
     [
         ("shared", shared()),
-        (
-            "crowd",
-            RunRecord {
-                storage: disks(20),
-                stable: (0..6).map(held_back).collect(),
-                ..crowd()
-            },
-        ),
-        (
-            "calm",
-            RunRecord {
-                storage: disks(3),
-                disk_size: Some(15_000_000),
-                latencies: latencies(),
-                ..calm
-            },
-        ),
-        ("faulty", faulty),
-        ("hot", hot),
-        ("many", many),
-        ("storm", storm),
-        ("nothing", nothing),
+        ("crowd", crowd),
+        ("calm", calm),
+        ("faulty", faulty()),
+        ("hot", hot()),
+        ("many", many()),
+        ("storm", storm()),
+        ("nothing", nothing()),
     ]
 }
 
@@ -492,15 +422,8 @@ fn operated() -> RunRecord {
     let record = calm();
     let buckets = 0..record.throughput.produced.len() as u64;
     let series = |value: &dyn Fn(u64) -> u64| buckets.clone().map(value).collect::<Vec<u64>>();
-    let during = |value: u64| {
-        series(&|bucket| {
-            if (20..40).contains(&bucket) {
-                value * (40 - bucket)
-            } else {
-                0
-            }
-        })
-    };
+    let left = |bucket: u64| if (20..40).contains(&bucket) { 40 - bucket } else { 0 };
+    let during = |value: u64| series(&|bucket| value * left(bucket));
     let card = |node: &str, before: u64| NetworkSeries {
         node: node.to_owned(),
         received: series(&|bucket| if bucket < 40 { before } else { 6_000_000 }),
@@ -523,6 +446,17 @@ fn operated() -> RunRecord {
     RunRecord { operations, ..record }
 }
 
+/// Asserts that the charts draw exactly the `expected` files, each with its peak and without overlapping texts.
+fn assert_peaks(charts: &'static [operations::Chart], record: &RunRecord, expected: &[(&str, &str)]) {
+    let drawings: Vec<_> = operations::drawings(charts, record).collect();
+    assert_eq!(drawings.len(), expected.len());
+    for ((file, drawing), (name, peak)) in drawings.into_iter().zip(expected.iter().copied()) {
+        assert_eq!(file, name);
+        assert!(says(&drawing, peak), "{name}");
+        apart(name, &drawing.fitted());
+    }
+}
+
 #[test]
 fn load_moves_and_throttles_have_plots_with_their_peaks() {
     assert_eq!(operations::drawings(operations::CHARTS, &calm()).count(), 0);
@@ -534,13 +468,7 @@ fn load_moves_and_throttles_have_plots_with_their_peaks() {
         ("cross-zone", "20.0 kB/s"),
     ];
     let record = operated();
-    let drawings: Vec<_> = operations::drawings(operations::CHARTS, &record).collect();
-    assert_eq!(drawings.len(), expected.len());
-    for ((file, drawing), (name, peak)) in drawings.into_iter().zip(expected) {
-        assert_eq!(file, name);
-        assert!(drawing.texts().any(|text| text.text == peak), "{name}");
-        apart(name, &drawing.fitted());
-    }
+    assert_peaks(operations::CHARTS, &record, &expected);
     let mut short = record;
     short.operations.moves[0].records.pop();
     assert!(matches!(short.validate(), Err(Invalid::Length { .. })));
@@ -559,14 +487,8 @@ fn share_groups_have_plots_and_rows_in_a_comparison() {
         dead_letters: level(89),
         dropped: level(0),
     });
-    let drawings: Vec<_> = operations::drawings(share::CHARTS, &record).collect();
     let expected = [("in-flight", "123"), ("redeliveries", "4,567"), ("dead-letters", "89")];
-    assert_eq!(drawings.len(), expected.len());
-    for ((file, drawing), (name, peak)) in drawings.into_iter().zip(expected) {
-        assert_eq!(file, name);
-        assert!(drawing.texts().any(|text| text.text == peak), "{name}");
-        apart(name, &drawing.fitted());
-    }
+    assert_peaks(share::CHARTS, &record, &expected);
     let drawing = compare::drawing("queue", &[calm(), record.clone()]);
     for (row, count) in [
         ("Lag", 1),
@@ -597,22 +519,16 @@ fn the_files_are_what_their_names_say() {
     for (name, record) in all() {
         let dir = scratch(&format!("plots-{name}")).join("created");
         let paths = write_plots(&record, &dir).expect("draws");
-        let timed = ["latency", "latency-distribution"];
-        let timed = if record.latencies.is_empty() { &[][..] } else { &timed };
-        let stored: &[&str] = if record.storage.is_empty() { &[] } else { &["storage"] };
-        let stable: &[&str] = if record.stable.is_empty() {
-            &[]
-        } else {
-            &["last-stable-offset"]
-        };
-        let more = ["group-lag", "assignment", "processing"];
-        let more = if record.groups.is_empty() { &[][..] } else { &more };
-        let names = ["throughput", "lag"]
-            .iter()
-            .chain(timed)
-            .chain(stored)
-            .chain(stable)
-            .chain(more);
+        let mut names = vec!["throughput", "lag"];
+        for (is_drawn, plots) in [
+            (!record.latencies.is_empty(), &["latency", "latency-distribution"][..]),
+            (!record.storage.is_empty(), &["storage"]),
+            (!record.stable.is_empty(), &["last-stable-offset"]),
+            (!record.groups.is_empty(), &["group-lag", "assignment", "processing"]),
+        ] {
+            names.extend(plots.iter().filter(|_| is_drawn));
+        }
+        let names = names.into_iter();
         let files = names.flat_map(|name| ["svg", "png"].map(|ending| dir.join(format!("{name}.{ending}"))));
         assert_eq!(paths, files.collect::<Vec<_>>());
         let widths = drawings(&record).into_iter().flat_map(|drawing| [drawing.width; 2]);
@@ -655,10 +571,8 @@ fn equal_records_give_equal_files() {
 #[test]
 fn a_record_that_contradicts_itself_is_not_drawn() {
     let dir = scratch("plots-refused").join("never");
-    let broken = RunRecord {
-        bucket_seconds: f64::NAN,
-        ..calm()
-    };
+    let mut broken = calm();
+    broken.bucket_seconds = f64::NAN;
     assert!(matches!(
         write_plots(&broken, &dir),
         Err(PlotError::Invalid(Invalid::Bucket(_)))
@@ -728,11 +642,8 @@ fn values_become_points_and_points_become_pixels() {
 #[test]
 fn words_from_outside_cannot_leave_their_place_in_the_svg() {
     let hostile = "</title><script>alert(1)</script> & \"quotes\"";
-    let record = RunRecord {
-        scenario: hostile.into(),
-        teaches: hostile.into(),
-        ..calm()
-    };
+    let mut record = calm();
+    (record.scenario, record.teaches) = (hostile.into(), hostile.into());
     let svg = svg::draw(&throughput::drawing(&record)).expect("draws");
     assert!(!svg.contains("<script") && svg.contains("&lt;script"), "{svg}");
 }
@@ -806,7 +717,7 @@ fn lag_counts_from_a_groups_committed_offsets_and_from_the_position_of_others() 
         to: 60.0,
     });
     assert_eq!(peaks(&record), [222]);
-    assert!(lag::drawing(&record).texts().any(|text| text.text == "222"));
+    assert!(says(&lag::drawing(&record), "222"));
 }
 
 /// The heights above the time axis of each curve, which is a line of more than two points.
@@ -1045,7 +956,7 @@ fn a_missed_bound_is_drawn_with_the_total_and_the_moment() {
         let mut dashes = lines.filter(|(_, colour)| *colour == sheet::BAD);
         let halfway = peak.midpoint(sheet::BOTTOM);
         assert!(dashes.any(|(points, _)| points.iter().all(|(_, y)| (y - halfway).abs() < 0.01)));
-        assert!(drawing.texts().any(|text| text.text == "missed at 20 s: lag(readers)"));
+        assert!(says(&drawing, "missed at 20 s: lag(readers)"));
         apart("miss", &drawing.fitted());
     }
 }
@@ -1053,12 +964,8 @@ fn a_missed_bound_is_drawn_with_the_total_and_the_moment() {
 #[test]
 fn a_peak_beyond_the_axis_has_its_value_beside_it() {
     for (peak, is_cut) in [(850.0, false), (9_000.0, true)] {
-        let record = run(
-            1,
-            |at| [if (20.0..20.5).contains(&at) { peak } else { 300.0 }; 3],
-            |_, _| 0,
-        );
-        let drawing = throughput::drawing(&record);
+        let rate = |at: f64| [if (20.0..20.5).contains(&at) { peak } else { 300.0 }; 3];
+        let drawing = throughput::drawing(&run(1, rate, |_, _| 0));
         let has = |expected: &str| drawing.texts().any(|text| text.text == expected);
         assert_eq!((has("up to 9,000/s"), has("1,000")), (is_cut, !is_cut));
     }

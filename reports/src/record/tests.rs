@@ -21,6 +21,11 @@ pub(crate) fn distribution(nanos: &[u64]) -> Distribution {
     distribution
 }
 
+pub(crate) fn fault(name: impl Into<String>, from: f64, to: f64) -> FaultBand {
+    let name = name.into();
+    FaultBand { name, from, to }
+}
+
 /// A small record with something in every field.
 pub(crate) fn sample() -> RunRecord {
     RunRecord {
@@ -68,11 +73,7 @@ pub(crate) fn sample() -> RunRecord {
             is_met: Some(false),
             evidence: "lag(reader) was 412 at 52.5 s, below 100 wanted from 50s".into(),
         }],
-        faults: vec![FaultBand {
-            name: "kill broker 1".into(),
-            from: 0.75,
-            to: 1.5,
-        }],
+        faults: vec![fault("kill broker 1", 0.75, 1.5)],
         bucket_seconds: 0.5,
         healed_at: Some(1.5),
         throughput: Throughput {
@@ -239,21 +240,14 @@ fn what_is_saved_loads_again() {
 #[test]
 fn a_record_of_version_1_without_later_fields_loads() {
     let path = scratch("record-old").join("record.json");
-    let without = RunRecord {
-        groups: vec![],
-        ..sample()
-    };
+    let mut without = sample();
+    without.groups.clear();
     let old = to_json(&without)
         .replace("  \"healed_at\": 1.5,\n", "")
         .replace("\"seed\"", "\"of_the_future\": [1], \"seed\"");
     fs::write(&path, old).expect("writes");
-    assert_eq!(
-        load(&path).expect("loads"),
-        RunRecord {
-            healed_at: None,
-            ..without
-        }
-    );
+    without.healed_at = None;
+    assert_eq!(load(&path).expect("loads"), without);
 }
 
 /// One case for each way in which a file can fail to be a record, with its error message.
@@ -292,64 +286,30 @@ fn what_is_no_record_is_refused_with_the_way_out() {
 fn a_record_that_contradicts_itself_is_neither_saved_nor_left_in_part() {
     let path = scratch("record-contradicts").join("record.json");
     let good = sample();
-    let short = Throughput {
-        consumed: vec![1.0],
-        ..good.throughput.clone()
-    };
-    let not_a_rate = Throughput {
-        produced: vec![f64::NAN; 4],
-        ..good.throughput.clone()
-    };
-    let backwards = FaultBand {
-        name: "pause broker 2".into(),
-        from: 2.0,
-        to: 1.0,
-    };
-    let rows = [
+    type Damage = fn(&mut RunRecord);
+    let rows: [(Damage, &str); 6] = [
         (
-            RunRecord {
-                throughput: short,
-                ..good.clone()
-            },
+            |record| record.throughput.consumed = vec![1.0],
             "series `throughput.consumed` has 1 buckets, but",
         ),
         (
-            RunRecord {
-                throughput: not_a_rate,
-                ..good.clone()
-            },
+            |record| record.throughput.produced = vec![f64::NAN; 4],
             "`throughput.produced` is NaN",
         ),
+        (|record| record.bucket_seconds = 0.0, "`bucket_seconds` is 0, and"),
+        (|record| record.sim_seconds = -1.0, "`sim_seconds` is -1, and"),
         (
-            RunRecord {
-                bucket_seconds: 0.0,
-                ..good.clone()
-            },
-            "`bucket_seconds` is 0, and",
-        ),
-        (
-            RunRecord {
-                sim_seconds: -1.0,
-                ..good.clone()
-            },
-            "`sim_seconds` is -1, and",
-        ),
-        (
-            RunRecord {
-                healed_at: Some(f64::INFINITY),
-                ..good.clone()
-            },
+            |record| record.healed_at = Some(f64::INFINITY),
             "`healed_at` is inf, and",
         ),
         (
-            RunRecord {
-                faults: vec![backwards],
-                ..good.clone()
-            },
+            |record| record.faults = vec![fault("pause broker 2", 2.0, 1.0)],
             "`pause broker 2` ends at 1 s, before",
         ),
     ];
-    for (record, message) in rows {
+    for (damage, message) in rows {
+        let mut record = sample();
+        damage(&mut record);
         let error = save(&record, &path).expect_err(message).to_string();
         assert!(error.contains(message), "{error}");
         assert!(!path.exists());

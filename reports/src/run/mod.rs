@@ -339,23 +339,17 @@ impl RunSummary {
                 let _ = writeln!(text, "{}", escape::markdown(&scenario.row.detail));
             }
             for failure in &scenario.failures {
-                let FailureSummary {
-                    count,
-                    seed,
-                    evidence,
-                    replay,
-                    ..
-                } = failure;
+                let FailureSummary { count, seed, .. } = failure;
                 let of = scenario.row.trials;
                 let _ = writeln!(
                     text,
                     "- **{}**: {count} of {of} trials, first seed {seed}",
                     escape::markdown(failure.title())
                 );
-                for line in evidence.lines() {
+                for line in failure.evidence.lines() {
                     let _ = writeln!(text, "  {}  ", escape::markdown(line));
                 }
-                let _ = writeln!(text, "  {}", escape::markdown_code(replay));
+                let _ = writeln!(text, "  {}", escape::markdown_code(&failure.replay));
             }
         }
         for ScenarioSummary { row, .. } in &self.scenarios {

@@ -62,6 +62,15 @@ fn rows() -> Vec<SummaryRow> {
         count: 3,
         ..AllowedCount::default()
     };
+    let measure = |name: &str, met, range| {
+        let measured = MeasuredRange {
+            trials: 100,
+            met,
+            range,
+            ..MeasuredRange::default()
+        };
+        (name.into(), measured)
+    };
     vec![
         SummaryRow {
             latencies: [(Span::Publish, 3), (Span::EndToEnd, 7)].map(timed).into(),
@@ -108,33 +117,9 @@ fn rows() -> Vec<SummaryRow> {
         SummaryRow {
             detail: "measure: lag(billing): 1 of 100, first seed 3".into(),
             measures: vec![
-                (
-                    "lag(billing) below 100 from 50s".into(),
-                    MeasuredRange {
-                        trials: 100,
-                        met: 99,
-                        range: Some((0.0, 1_412.0)),
-                        ..MeasuredRange::default()
-                    },
-                ),
-                (
-                    "failed() below 1".into(),
-                    MeasuredRange {
-                        trials: 100,
-                        met: 100,
-                        range: Some((0.0, 0.0)),
-                        ..MeasuredRange::default()
-                    },
-                ),
-                (
-                    "lag(archive) below 10".into(),
-                    MeasuredRange {
-                        trials: 100,
-                        met: 0,
-                        range: None,
-                        ..MeasuredRange::default()
-                    },
-                ),
+                measure("lag(billing) below 100 from 50s", 99, Some((0.0, 1_412.0))),
+                measure("failed() below 1", 100, Some((0.0, 0.0))),
+                measure("lag(archive) below 10", 0, None),
             ],
             ..row("delivery/slow", Word::Missed)
         },
@@ -154,18 +139,9 @@ fn tables_for_terminals_of_several_widths() {
 
 #[test]
 fn one_row_and_none() {
-    insta::assert_snapshot!(
-        "table_one",
-        table(
-            &[SummaryRow {
-                trials: 1,
-                records: 1,
-                ..row("a", Word::Pass)
-            }],
-            100,
-            false
-        )
-    );
+    let mut one = row("a", Word::Pass);
+    (one.trials, one.records) = (1, 1);
+    insta::assert_snapshot!("table_one", table(&[one], 100, false));
     insta::assert_snapshot!("table_none", table(&[], 100, false));
 }
 

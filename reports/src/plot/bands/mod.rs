@@ -4,6 +4,7 @@ mod events;
 
 use self::events::Event;
 use super::drawing::{Anchor, Colour, Drawing, Point, Text, WIDTH};
+use super::frame::GRID;
 use super::lanes::{self, Extent};
 use super::sheet::{INK, LEFT, MARGIN, QUIET, SMALL};
 use super::{marks, text, ticks};
@@ -16,7 +17,6 @@ const COLOURS: [u32; 7] = [
     0x00_72b2, 0xe6_9f00, 0x00_9e73, 0xcc_79a7, 0x56_b4e9, 0xd5_5e00, 0x00_0000,
 ];
 const KAFKA: Colour = Colour::hex(0xd5_5e00);
-const GRID: Colour = Colour::hex(0xe3_e6ea);
 const RIGHT: f64 = WIDTH - 2.0 * MARGIN;
 const PANEL_HEIGHT: f64 = 190.0;
 const LEGEND_TOP: f64 = 622.0;

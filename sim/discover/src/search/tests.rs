@@ -32,13 +32,11 @@ fn first_run(outputs: &[&str]) -> (Knowledge, Analysis) {
         flow,
         ..Analysis::default()
     };
-    (
-        Knowledge {
-            draft,
-            ..Knowledge::default()
-        },
-        analysis,
-    )
+    let knowledge = Knowledge {
+        draft,
+        ..Knowledge::default()
+    };
+    (knowledge, analysis)
 }
 
 fn choice(knowledge: &Knowledge, analysis: &Analysis) -> String {

@@ -37,10 +37,6 @@ metadata: { name: judge }
 spec: { template: { spec: { terminationGracePeriodSeconds: 120 } } }
 ";
 
-fn scenario_of(import: &Import) -> Scenario {
-    parse("test", "test.toml", &import.scenario).unwrap().scenario
-}
-
 #[test]
 fn a_scaled_object_scales_the_consumer_of_its_group() {
     let consumer = ("consumer.properties", "group.id=judges\nmax.poll.records=7\n");
@@ -235,13 +231,7 @@ fn a_topic_from_a_variable_is_read_from_the_deployment_or_left_out() {
 
 /// Imports `files`, and returns (worker count, how it was derived, where it came from, grace period in seconds).
 fn pods(files: &[(&str, &str)], is_from_folder: bool) -> (u32, Provenance, Option<String>, u32) {
-    let source = |(path, text): &(&str, &str)| Source {
-        path: (*path).to_owned(),
-        kind: None,
-        bytes: text.as_bytes().to_vec(),
-        is_from_folder,
-    };
-    let scenario = scenario_of(&import(&Vec::from_iter(files.iter().map(source)), ".", ALONE).unwrap());
+    let scenario = scenario_of(&import(&sources(files, is_from_folder), ".", ALONE).unwrap());
     let mut origins = scenario.described.origins.iter();
     let origin = origins
         .find(|origin| origin.setting.as_deref() == Some("count"))

@@ -1,7 +1,5 @@
 //! Tests of which library an import assigns to each client.
 
-use broker_core::config::Library;
-
 use super::*;
 
 const KAFKA_GO: &str = "billing@host (github.com/segmentio/kafka-go)";
@@ -15,13 +13,6 @@ fn tables(ids: &[&str]) -> [String; 2] {
         offsets += &format!("billing orders {index} 5 5 0 {id}-a{index} /10.0.0.1 {id}\n");
     }
     [members, offsets]
-}
-
-fn with_flag(client: Option<Library>, files: &[(&str, &str)]) -> (Import, Scenario) {
-    let import =
-        import_with(files.len(), files, Options { client, ..ALONE }).unwrap_or_else(|errors| panic!("{errors:#?}"));
-    let scenario = parse("s", "s.toml", &import.scenario).expect("a scenario").scenario;
-    (import, scenario)
 }
 
 fn members(scenario: &Scenario) -> Vec<(Library, u32)> {

@@ -13,7 +13,7 @@ mod stacks;
 mod storage;
 mod versions;
 
-use broker_core::config::{AcksSetting, AutoOffsetReset, CleanupPolicy, Partitioner};
+use broker_core::config::{AcksSetting, AutoOffsetReset, CleanupPolicy, Library, Partitioner};
 use proptest::prelude::*;
 
 use super::*;
@@ -58,22 +58,32 @@ fn import_with(given: usize, files: &[(&str, &str)], options: Options<'_>) -> Re
         Some((_, text)) => Ok(text.as_bytes().to_vec()),
         None => (ALONE.read)(path),
     };
+    import(&sources(&files[..given], false), ".", Options { read, ..options })
+}
+
+fn sources(files: &[(&str, &str)], is_from_folder: bool) -> Vec<Source> {
     let source = |(path, text): &(&str, &str)| Source {
         path: (*path).to_owned(),
         kind: None,
         bytes: text.as_bytes().to_vec(),
-        is_from_folder: false,
+        is_from_folder,
     };
-    import(
-        &files[..given].iter().map(source).collect::<Vec<_>>(),
-        ".",
-        Options { read, ..options },
-    )
+    files.iter().map(source).collect()
+}
+
+fn scenario_of(import: &Import) -> Scenario {
+    parse("s", "s.toml", &import.scenario).expect("a scenario").scenario
 }
 
 fn imported(files: &[(&str, &str)]) -> (Import, Scenario) {
-    let import = try_import(files).unwrap_or_else(|errors| panic!("{errors:#?}"));
-    let scenario = parse("s", "s.toml", &import.scenario).expect("a scenario").scenario;
+    with_flag(None, files)
+}
+
+/// Imports `files` as with `--client`, and parses the result.
+fn with_flag(client: Option<Library>, files: &[(&str, &str)]) -> (Import, Scenario) {
+    let import = import_with(files.len(), files, Options { client, ..ALONE });
+    let import = import.unwrap_or_else(|errors| panic!("{errors:#?}"));
+    let scenario = scenario_of(&import);
     (import, scenario)
 }
 

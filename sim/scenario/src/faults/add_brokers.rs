@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims};
+use super::{Applied, Entry, FaultContext, FaultKind, Primitives, Target, ValidationError};
 use crate::toml_file::keys::Type;
 
 pub const ENTRY: Entry = Entry {
@@ -16,11 +16,8 @@ pub const ENTRY: Entry = Entry {
     allows: "nothing",
     examples: &["1"],
     read: |value| Some(AddBrokers(value.count()?).into()),
-    drawn: &[RandomFault {
-        weight: weight("add_brokers", "0", "start a spare broker"),
-        of: Victims::Others,
-        draw: |draw| (draw.scenario.spare_brokers > 0).then(|| AddBrokers(1).into()),
-    }],
+    drawn: &[weight("add_brokers", "0", "start a spare broker")
+        .on_others(|draw| (draw.scenario.spare_brokers > 0).then(|| AddBrokers(1).into()))],
 };
 
 /// Starts this many spare brokers, or as many as are left.

@@ -7,8 +7,7 @@ use broker_core::types::NodeId;
 
 use super::kind_keys::{kind, weight};
 use super::{
-    Applied, BROKER_ID, Draw, Entry, Fault, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError,
-    Victims, below,
+    Applied, BROKER_ID, Draw, Entry, Fault, FaultContext, FaultKind, Primitives, Target, ValidationError, below,
 };
 use crate::toml_file::kafka_keys::Kind;
 use crate::toml_file::keys::{Default::*, Rule, Section, Settings, Type, key, optional};
@@ -25,15 +24,12 @@ pub const ENTRY: Entry = Entry {
         "{ broker = 2, broker_config = { \"log.retention.ms\" = 60000 }, delete = [\"message.max.bytes\"] }",
     ],
     read,
-    drawn: &[RandomFault {
-        weight: weight(
-            "alter_config",
-            "0",
-            "set or delete a default of topics, on one broker or on all",
-        ),
-        of: Victims::Others,
-        draw,
-    }],
+    drawn: &[weight(
+        "alter_config",
+        "0",
+        "set or delete a default of topics, on one broker or on all",
+    )
+    .on_others(draw)],
 };
 
 const SECTION: Section = Section {
@@ -332,14 +328,12 @@ fn read_for_brokers(table: &Table<'_>) -> Option<Fault> {
         _ => given::<BrokerConfig>(&table.required("broker_config")?, BrokerConfig::KEYS)?,
     };
     let broker = table.get("broker").and_then(|value| value.count());
-    Some(
-        AlterBrokerConfig {
-            broker,
-            config,
-            deleted,
-        }
-        .into(),
-    )
+    let fault = AlterBrokerConfig {
+        broker,
+        config,
+        deleted,
+    };
+    Some(fault.into())
 }
 
 /// Draws a broker config change, using only values that neither reject an ordinary record nor delete one early.
@@ -368,12 +362,10 @@ fn draw(draw: &Draw<'_>) -> Option<Fault> {
         false => (toml::Table::new(), vec![key.to_owned()]),
     };
     let broker = broker.map(|number| draw.scenario.broker_ids[number as usize - 1]);
-    Some(
-        AlterBrokerConfig {
-            broker,
-            config,
-            deleted,
-        }
-        .into(),
-    )
+    let fault = AlterBrokerConfig {
+        broker,
+        config,
+        deleted,
+    };
+    Some(fault.into())
 }

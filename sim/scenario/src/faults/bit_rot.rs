@@ -3,9 +3,7 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{
-    Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims, target,
-};
+use super::{Applied, Entry, FaultContext, FaultKind, Primitives, Target, ValidationError, target};
 use crate::toml_file::keys::Type;
 
 pub const ENTRY: Entry = Entry {
@@ -20,11 +18,8 @@ pub const ENTRY: Entry = Entry {
      allows, once the damage is read. Acknowledged records are lost if every in-sync copy is damaged (`lost-write`)",
     examples: &["\"broker 2\""],
     read: |value| target::read(value).map(|target| BitRot(target).into()),
-    drawn: &[RandomFault {
-        weight: weight("bit_rot", "0", "corrupt one batch in each log of a node"),
-        of: Victims::Nodes,
-        draw: |draw| draw.node().map(|node| BitRot(node).into()),
-    }],
+    drawn: &[weight("bit_rot", "0", "corrupt one batch in each log of a node")
+        .on_nodes(|draw| draw.node().map(|node| BitRot(node).into()))],
 };
 
 /// Flips a bit in one batch of every partition log on the target's disk.

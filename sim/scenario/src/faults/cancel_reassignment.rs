@@ -3,9 +3,7 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{
-    Applied, Entry, Fault, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims,
-};
+use super::{Applied, Entry, Fault, FaultContext, FaultKind, Primitives, Target, ValidationError};
 use crate::toml_file::keys::Type;
 use crate::toml_file::reader::Value;
 use crate::toml_file::writer::text;
@@ -21,11 +19,8 @@ pub const ENTRY: Entry = Entry {
              (`lost-write`)",
     examples: &["\"orders\"", "true"],
     read,
-    drawn: &[RandomFault {
-        weight: weight("cancel_reassignment", "0", "cancel the moves in progress"),
-        of: Victims::Others,
-        draw: |_| Some(CancelReassignment { topic: None }.into()),
-    }],
+    drawn: &[weight("cancel_reassignment", "0", "cancel the moves in progress")
+        .on_others(|_| Some(CancelReassignment { topic: None }.into()))],
 };
 
 #[derive(Clone, PartialEq, Debug)]

@@ -7,8 +7,8 @@ use sim_events::history::Effect;
 
 use super::kind_keys::{kind, weight};
 use super::{
-    Applied, Draw, Drift, Entry, Fault, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError,
-    Victims, active_fault, below, target,
+    Applied, Draw, Drift, Entry, Fault, FaultContext, FaultKind, Primitives, Target, ValidationError, active_fault,
+    below, target,
 };
 use crate::toml_file::keys::Default::*;
 use crate::toml_file::keys::{Key, Rule, Section, Type, key};
@@ -22,15 +22,12 @@ pub const ENTRY: Entry = Entry {
              look old (`deleted-unread`)",
     examples: &["{ target = \"broker 2\", jump = \"-90s\", drift = 500, monotonic_drift = -200 }"],
     read,
-    drawn: &[RandomFault {
-        weight: weight(
-            "clock",
-            "0",
-            "skew a node's wall clock by up to a minute, with a drift of up to 1,000 ppm",
-        ),
-        of: Victims::Nodes,
-        draw,
-    }],
+    drawn: &[weight(
+        "clock",
+        "0",
+        "skew a node's wall clock by up to a minute, with a drift of up to 1,000 ppm",
+    )
+    .on_nodes(draw)],
 };
 
 const SECTION: Section = Section {

@@ -3,9 +3,7 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{
-    Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims, below,
-};
+use super::{Applied, Entry, FaultContext, FaultKind, Primitives, Target, ValidationError, below};
 use crate::toml_file::keys::Type;
 use crate::toml_file::section::section;
 
@@ -16,18 +14,16 @@ pub const ENTRY: Entry = Entry {
              partition received before the group discovered it (`poll-skip`)",
     examples: &["{ topic = \"audit\", partitions = 8 }"],
     read: |value| Some(CreatePartitions::read(&value.table()?).into()),
-    drawn: &[RandomFault {
-        weight: weight("create_partitions", "0", "give a topic up to four more partitions"),
-        of: Victims::Others,
-        draw: |draw| {
+    drawn: &[
+        weight("create_partitions", "0", "give a topic up to four more partitions").on_others(|draw| {
             let topic = draw.topic()?;
             let more = CreatePartitions {
                 partitions: topic.partitions + 1 + below(draw.other_bits, 4) as u32,
                 topic: topic.name,
             };
             Some(more.into())
-        },
-    }],
+        }),
+    ],
 };
 
 section! {

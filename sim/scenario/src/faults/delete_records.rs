@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims};
+use super::{Applied, Entry, FaultContext, FaultKind, Primitives, Target, ValidationError};
 use crate::toml_file::keys::Type;
 use crate::toml_file::section::section;
 
@@ -12,14 +12,12 @@ pub const ENTRY: Entry = Entry {
     allows: "consumers skip the deleted records that they had not read yet (`deleted-unread`)",
     examples: &["{ topic = \"orders\" }", "{ topic = \"orders\", before = 500 }"],
     read: |value| Some(DeleteRecords::read(&value.table()?).into()),
-    drawn: &[RandomFault {
-        weight: weight("delete_records", "0", "delete the committed records of a topic"),
-        of: Victims::Others,
-        draw: |draw| {
+    drawn: &[
+        weight("delete_records", "0", "delete the committed records of a topic").on_others(|draw| {
             let topic = draw.topic().filter(|topic| topic.deletes)?.name;
             Some(DeleteRecords { topic, before: None }.into())
-        },
-    }],
+        }),
+    ],
 };
 
 section! {

@@ -3,10 +3,7 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{
-    Applied, Entry, Fault, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims,
-    active_fault,
-};
+use super::{Applied, Entry, Fault, FaultContext, FaultKind, Primitives, Target, ValidationError, active_fault};
 use crate::toml_file::keys::Type;
 use crate::toml_file::reader::Value;
 use crate::toml_file::writer::text;
@@ -26,14 +23,12 @@ pub const ENTRY: Entry = Entry {
              of the new topic (`poll-skip`)",
     examples: &["\"orders\""],
     read,
-    drawn: &[RandomFault {
-        weight: weight("delete_topic", "0", "delete a topic, and recreate it after a while"),
-        of: Victims::Others,
-        draw: |draw| {
+    drawn: &[
+        weight("delete_topic", "0", "delete a topic, and recreate it after a while").on_others(|draw| {
             let topic = draw.topic()?.name;
             Some(DeleteTopic { topic }.into())
-        },
-    }],
+        }),
+    ],
 };
 
 /// Deletes a topic, and creates a new one with the same name when the fault ends.

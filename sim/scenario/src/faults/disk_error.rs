@@ -6,9 +6,7 @@ use broker_core::disk;
 
 use super::failing_disk;
 use super::kind_keys::{kind, weight};
-use super::{
-    Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims, target,
-};
+use super::{Applied, Entry, FaultContext, FaultKind, Primitives, Target, ValidationError, target};
 use crate::toml_file::keys::Type;
 
 pub const ENTRY: Entry = Entry {
@@ -21,11 +19,8 @@ pub const ENTRY: Entry = Entry {
     allows: "everything that `power_loss` allows: writes that did not reach the disk are lost with the process",
     examples: &["\"controller\""],
     read: |value| target::read(value).map(|target| DiskError(target).into()),
-    drawn: &[RandomFault {
-        weight: weight("disk_error", "0", "make a node's disk fail for a while"),
-        of: Victims::Nodes,
-        draw: |draw| draw.node().map(|node| DiskError(node).into()),
-    }],
+    drawn: &[weight("disk_error", "0", "make a node's disk fail for a while")
+        .on_nodes(|draw| draw.node().map(|node| DiskError(node).into()))],
 };
 
 /// Fails all operations on a disk. When the fault ends, a process that halted because of it restarts.

@@ -5,8 +5,7 @@ use super::exchanges::{self, EXCHANGE};
 use super::kind_keys::{kind, weight};
 use super::messages::{API, MessageMatcher};
 use super::{
-    Applied, Disposition, Ends, Entry, Fault, FaultKind, Filter, Messages, PassingMessage, Primitives, RandomFault,
-    Target, Victims,
+    Applied, Disposition, Ends, Entry, Fault, FaultKind, Filter, Messages, PassingMessage, Primitives, Target,
 };
 use crate::toml_file::keys::{Default::*, Rule, Section, Type, key};
 
@@ -21,30 +20,18 @@ pub const ENTRY: Entry = Entry {
     ],
     read: |value| exchanges::read(value, Disposition::Lost, for_api),
     drawn: &[
-        RandomFault {
-            weight: weight("drop", "0", "drop the messages of one API"),
-            of: Victims::Nodes,
-            draw: |draw| draw.messages().map(|messages| Drop(messages).into()),
-        },
-        RandomFault {
-            weight: weight("drop_any", "0", "like `drop`, but including rare APIs and all clients"),
-            of: Victims::Nodes,
-            draw: |draw| draw.any_messages().map(|messages| Drop(messages).into()),
-        },
-        RandomFault {
-            weight: weight("drop_transaction", "0", "like `drop`, for the requests of transactions"),
-            of: Victims::Nodes,
-            draw: |draw| draw.transaction_messages().map(|messages| Drop(messages).into()),
-        },
-        RandomFault {
-            weight: weight(
-                "drop_program",
-                "0",
-                "like `drop`, for the records, commits and transactions of a real program",
-            ),
-            of: Victims::Others,
-            draw: |draw| draw.program_messages().map(|messages| Drop(messages).into()),
-        },
+        weight("drop", "0", "drop the messages of one API")
+            .on_nodes(|draw| draw.messages().map(|messages| Drop(messages).into())),
+        weight("drop_any", "0", "like `drop`, but including rare APIs and all clients")
+            .on_nodes(|draw| draw.any_messages().map(|messages| Drop(messages).into())),
+        weight("drop_transaction", "0", "like `drop`, for the requests of transactions")
+            .on_nodes(|draw| draw.transaction_messages().map(|messages| Drop(messages).into())),
+        weight(
+            "drop_program",
+            "0",
+            "like `drop`, for the records, commits and transactions of a real program",
+        )
+        .on_others(|draw| draw.program_messages().map(|messages| Drop(messages).into())),
     ],
 };
 

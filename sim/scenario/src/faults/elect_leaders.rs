@@ -4,9 +4,7 @@ use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
 use super::scope::{PARTITION, Scope};
-use super::{
-    Applied, Entry, Fault, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims,
-};
+use super::{Applied, Entry, Fault, FaultContext, FaultKind, Primitives, Target, ValidationError};
 use crate::toml_file::keys::{Default::*, Section, Type, key};
 use crate::toml_file::reader::Value;
 use crate::toml_file::writer::{Written, text};
@@ -20,19 +18,16 @@ pub const ENTRY: Entry = Entry {
         "{ type = \"unclean\", topic = \"orders\", partition = 0 }",
     ],
     read,
-    drawn: &[RandomFault {
-        weight: weight(
-            "elect_leaders",
-            "0",
-            "force a preferred or an unclean election in a topic",
-        ),
-        of: Victims::Others,
-        draw: |draw| {
-            let scope = Scope::Topic(draw.topic()?.name);
-            let is_unclean = draw.severity > 0.5;
-            Some(ElectLeaders { scope, is_unclean }.into())
-        },
-    }],
+    drawn: &[weight(
+        "elect_leaders",
+        "0",
+        "force a preferred or an unclean election in a topic",
+    )
+    .on_others(|draw| {
+        let scope = Scope::Topic(draw.topic()?.name);
+        let is_unclean = draw.severity > 0.5;
+        Some(ElectLeaders { scope, is_unclean }.into())
+    })],
 };
 
 const SECTION: Section = Section {

@@ -4,7 +4,7 @@ use super::active_fault::filtering;
 use super::exchanges::{self, EXCHANGE};
 use super::kind_keys::{kind, weight};
 use super::messages::API;
-use super::{Applied, Disposition, Ends, Entry, FaultKind, Messages, Primitives, RandomFault, Target, Victims};
+use super::{Applied, Disposition, Ends, Entry, FaultKind, Messages, Primitives, Target};
 use crate::toml_file::keys::{Default::*, Rule, Section, Type, key};
 
 pub const ENTRY: Entry = Entry {
@@ -18,30 +18,18 @@ pub const ENTRY: Entry = Entry {
     ],
     read: |value| exchanges::read(value, Disposition::Held, |messages, _| Hold(messages).into()),
     drawn: &[
-        RandomFault {
-            weight: weight("hold", "0", "delay a message of one API, and those queued after it"),
-            of: Victims::Nodes,
-            draw: |draw| draw.messages().map(|messages| Hold(messages).into()),
-        },
-        RandomFault {
-            weight: weight("hold_any", "0", "like `hold`, but including rare APIs and all clients"),
-            of: Victims::Nodes,
-            draw: |draw| draw.any_messages().map(|messages| Hold(messages).into()),
-        },
-        RandomFault {
-            weight: weight("hold_transaction", "0", "like `hold`, for the requests of transactions"),
-            of: Victims::Nodes,
-            draw: |draw| draw.transaction_messages().map(|messages| Hold(messages).into()),
-        },
-        RandomFault {
-            weight: weight(
-                "hold_program",
-                "0",
-                "like `hold`, for the records, commits and transactions of a real program",
-            ),
-            of: Victims::Others,
-            draw: |draw| draw.program_messages().map(|messages| Hold(messages).into()),
-        },
+        weight("hold", "0", "delay a message of one API, and those queued after it")
+            .on_nodes(|draw| draw.messages().map(|messages| Hold(messages).into())),
+        weight("hold_any", "0", "like `hold`, but including rare APIs and all clients")
+            .on_nodes(|draw| draw.any_messages().map(|messages| Hold(messages).into())),
+        weight("hold_transaction", "0", "like `hold`, for the requests of transactions")
+            .on_nodes(|draw| draw.transaction_messages().map(|messages| Hold(messages).into())),
+        weight(
+            "hold_program",
+            "0",
+            "like `hold`, for the records, commits and transactions of a real program",
+        )
+        .on_others(|draw| draw.program_messages().map(|messages| Hold(messages).into())),
     ],
 };
 

@@ -2,7 +2,7 @@
 
 use super::active_fault::keep_down;
 use super::kind_keys::{kind, weight};
-use super::{Applied, Entry, FaultKind, Primitives, RandomFault, Target, Victims, target};
+use super::{Applied, Entry, FaultKind, Primitives, Target, target};
 use crate::toml_file::keys::Type;
 
 pub const ENTRY: Entry = Entry {
@@ -17,47 +17,28 @@ pub const ENTRY: Entry = Entry {
     examples: &["\"leader of orders/0\""],
     read: |value| target::read(value).map(|target| Kill(target).into()),
     drawn: &[
-        RandomFault {
-            weight: weight("kill", "3", "kill a node for a while"),
-            of: Victims::Nodes,
-            draw: |draw| draw.node().map(|node| Kill(node).into()),
-        },
-        RandomFault {
-            weight: weight("kill_worker", "0", "kill a worker or a program for a while"),
-            of: Victims::Workers,
-            draw: |draw| draw.worker_or_program().map(|worker| Kill(worker).into()),
-        },
-        RandomFault {
-            weight: weight("kill_coordinator", "0", "kill a group's coordinator for a while"),
-            of: Victims::Nodes,
-            draw: |draw| Some(Kill(Target::CoordinatorOf(draw.one_of(&draw.scenario.groups)?)).into()),
-        },
-        RandomFault {
-            weight: weight("kill_client", "0", "kill a producer, consumer or worker for a while"),
-            of: Victims::Others,
-            draw: |draw| Some(Kill(draw.client()?).into()),
-        },
-        RandomFault {
-            weight: weight(
-                "kill_transaction_coordinator",
-                "0",
-                "kill the coordinator of a stable transactional id for a while",
-            ),
-            of: Victims::Nodes,
-            draw: |draw| {
-                let id = draw.one_of(&draw.scenario.transactional_ids)?;
-                Some(Kill(Target::TransactionCoordinatorOf(id)).into())
-            },
-        },
-        RandomFault {
-            weight: weight(
-                "kill_zone",
-                "0",
-                "kill all nodes of a zone for a while, within `max_concurrent`",
-            ),
-            of: Victims::Nodes,
-            draw: |draw| Some(Kill(draw.zone()?).into()),
-        },
+        weight("kill", "3", "kill a node for a while").on_nodes(|draw| draw.node().map(|node| Kill(node).into())),
+        weight("kill_worker", "0", "kill a worker or a program for a while")
+            .on_workers(|draw| draw.worker_or_program().map(|worker| Kill(worker).into())),
+        weight("kill_coordinator", "0", "kill a group's coordinator for a while")
+            .on_nodes(|draw| Some(Kill(Target::CoordinatorOf(draw.one_of(&draw.scenario.groups)?)).into())),
+        weight("kill_client", "0", "kill a producer, consumer or worker for a while")
+            .on_others(|draw| Some(Kill(draw.client()?).into())),
+        weight(
+            "kill_transaction_coordinator",
+            "0",
+            "kill the coordinator of a stable transactional id for a while",
+        )
+        .on_nodes(|draw| {
+            let id = draw.one_of(&draw.scenario.transactional_ids)?;
+            Some(Kill(Target::TransactionCoordinatorOf(id)).into())
+        }),
+        weight(
+            "kill_zone",
+            "0",
+            "kill all nodes of a zone for a while, within `max_concurrent`",
+        )
+        .on_nodes(|draw| Some(Kill(draw.zone()?).into())),
     ],
 };
 

@@ -7,7 +7,7 @@ use super::kind_keys::{kind, weight};
 use super::primitives::Degradation;
 use super::{
     ActiveFault, Applied, Disposition, Draw, Ends, Entry, Fault, FaultContext, FaultKind, Filter, Node, PassingBytes,
-    PassingMessage, Primitives, RandomFault, Target, Victims, below,
+    PassingMessage, Primitives, Target, below,
 };
 use crate::toml_file::keys::{Default::*, Rule, Section, Type, key};
 use crate::toml_file::reader;
@@ -28,20 +28,14 @@ pub const ENTRY: Entry = Entry {
     ],
     read,
     drawn: &[
-        RandomFault {
-            weight: weight("link", "1", "drop and delay messages between two nodes"),
-            of: Victims::Nodes,
-            draw: |draw| Some(between(draw, draw.two_nodes()?)),
-        },
-        RandomFault {
-            weight: weight(
-                "link_client",
-                "0",
-                "drop and delay messages between a client and all nodes",
-            ),
-            of: Victims::Others,
-            draw: |draw| Some(between(draw, (draw.client_or_program()?, Target::All))),
-        },
+        weight("link", "1", "drop and delay messages between two nodes")
+            .on_nodes(|draw| Some(between(draw, draw.two_nodes()?))),
+        weight(
+            "link_client",
+            "0",
+            "drop and delay messages between a client and all nodes",
+        )
+        .on_others(|draw| Some(between(draw, (draw.client_or_program()?, Target::All)))),
     ],
 };
 

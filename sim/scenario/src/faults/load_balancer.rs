@@ -5,10 +5,7 @@ use core::time::Duration;
 use reports::units::show_duration;
 
 use super::kind_keys::{kind, weight};
-use super::{
-    Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims, active_fault,
-    below,
-};
+use super::{Applied, Entry, FaultContext, FaultKind, Primitives, Target, ValidationError, active_fault, below};
 use crate::toml_file::keys::Type;
 use crate::toml_file::section::section;
 
@@ -24,21 +21,18 @@ pub const ENTRY: Entry = Entry {
              `nonmonotonic-send`), and at acks=0 they are lost (`lost-write`)",
     examples: &["{ clients = \"client app/1\", idle_timeout = \"4m\" }"],
     read: |value| Some(LoadBalancer::read(&value.table()?).into()),
-    drawn: &[RandomFault {
-        weight: weight(
-            "load_balancer",
-            "0",
-            "silently forget the connections of a client that are idle for 0.1 to 2 s",
-        ),
-        of: Victims::Others,
-        draw: |draw| {
-            let (clients, idle_timeout) = (
-                draw.client_or_program()?,
-                Duration::from_millis(100 + below(draw.other_bits, 1_900)),
-            );
-            Some(LoadBalancer { clients, idle_timeout }.into())
-        },
-    }],
+    drawn: &[weight(
+        "load_balancer",
+        "0",
+        "silently forget the connections of a client that are idle for 0.1 to 2 s",
+    )
+    .on_others(|draw| {
+        let (clients, idle_timeout) = (
+            draw.client_or_program()?,
+            Duration::from_millis(100 + below(draw.other_bits, 1_900)),
+        );
+        Some(LoadBalancer { clients, idle_timeout }.into())
+    })],
 };
 
 section! {

@@ -294,7 +294,7 @@ pub struct Fault(Arc<dyn FaultKind>);
 impl Fault {
     /// Downcasts the fault to the kind `K`.
     pub fn of_kind<K: FaultKind + 'static>(&self) -> Option<&K> {
-        let kind: &dyn Any = self.0.as_any();
+        let kind: &dyn Any = &*self.0;
         kind.downcast_ref()
     }
 }
@@ -315,7 +315,7 @@ impl Deref for Fault {
 
 impl PartialEq for Fault {
     fn eq(&self, other: &Fault) -> bool {
-        self.0.dyn_eq(other.0.as_any())
+        self.0.dyn_eq(&*other.0)
     }
 }
 
@@ -326,19 +326,14 @@ impl Debug for Fault {
 }
 
 /// Equality for trait objects.
-pub trait DynEq {
+pub trait DynEq: Any {
     /// Whether `other` has the same type and an equal value.
     fn dyn_eq(&self, other: &dyn Any) -> bool;
-    fn as_any(&self) -> &dyn Any;
 }
 
 impl<T: PartialEq + Any> DynEq for T {
     fn dyn_eq(&self, other: &dyn Any) -> bool {
         other.downcast_ref::<T>().is_some_and(|other| self == other)
-    }
-
-    fn as_any(&self) -> &dyn Any {
-        self
     }
 }
 

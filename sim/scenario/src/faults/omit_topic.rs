@@ -8,8 +8,8 @@ use sim_events::history::Effect;
 use super::active_fault::filtering;
 use super::kind_keys::{kind, weight};
 use super::{
-    Applied, Disposition, Entry, FaultContext, FaultKind, Filter, Node, PassingMessage, Primitives, RandomFault,
-    Target, ValidationError, Victims,
+    Applied, Disposition, Entry, FaultContext, FaultKind, Filter, Node, PassingMessage, Primitives, Target,
+    ValidationError,
 };
 use crate::toml_file::keys::Type;
 use crate::toml_file::section::section;
@@ -20,18 +20,15 @@ pub const ENTRY: Entry = Entry {
              (`reprocessed`)",
     examples: &["{ topic = \"orders\", on = \"broker 1\" }"],
     read: |value| Some(OmitTopic::read(&value.table()?).into()),
-    drawn: &[RandomFault {
-        weight: weight(
-            "omit_topic",
-            "0",
-            "omit a topic from all Metadata responses for a while",
-        ),
-        of: Victims::Others,
-        draw: |draw| {
-            let topic = draw.topic()?.name;
-            Some(OmitTopic { topic, on: Target::All }.into())
-        },
-    }],
+    drawn: &[weight(
+        "omit_topic",
+        "0",
+        "omit a topic from all Metadata responses for a while",
+    )
+    .on_others(|draw| {
+        let topic = draw.topic()?.name;
+        Some(OmitTopic { topic, on: Target::All }.into())
+    })],
 };
 
 section! {

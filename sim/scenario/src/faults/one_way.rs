@@ -2,7 +2,7 @@
 
 use super::active_fault::Cut;
 use super::kind_keys::{kind, weight};
-use super::{Applied, Ends, Entry, FaultKind, Primitives, RandomFault, Target, Victims};
+use super::{Applied, Ends, Entry, FaultKind, Primitives, Target};
 use crate::toml_file::keys::{Default::*, Section, Type, key};
 
 pub const ENTRY: Entry = Entry {
@@ -14,14 +14,12 @@ pub const ENTRY: Entry = Entry {
     allows: "everything that `partition` allows",
     examples: &["{ from = \"broker 1\", to = \"a follower of orders/5\" }"],
     read: |value| Some(OneWay(Ends::read(&value.table()?)?).into()),
-    drawn: &[RandomFault {
-        weight: weight("one_way", "1", "cut one direction between two nodes"),
-        of: Victims::Nodes,
-        draw: |draw| {
+    drawn: &[
+        weight("one_way", "1", "cut one direction between two nodes").on_nodes(|draw| {
             let (from, to) = draw.two_nodes()?;
             Some(OneWay(Ends { from, to }).into())
-        },
-    }],
+        }),
+    ],
 };
 
 const SECTION: Section = Section {

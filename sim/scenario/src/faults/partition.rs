@@ -4,9 +4,7 @@ use sim_events::history::Effect;
 
 use super::active_fault::Cut;
 use super::kind_keys::{kind, weight};
-use super::{
-    Applied, Draw, Entry, Fault, FaultContext, FaultKind, Node, Primitives, RandomFault, Target, Victims, target,
-};
+use super::{Applied, Draw, Entry, Fault, FaultContext, FaultKind, Node, Primitives, Target, target};
 use crate::toml_file::keys::Type::{self, NonEmpty};
 use crate::toml_file::reader::Value;
 use crate::toml_file::writer::list;
@@ -25,28 +23,17 @@ pub const ENTRY: Entry = Entry {
     examples: &["[[\"broker 1\", \"client app/1\"], [\"broker 2\", \"another follower of orders/5\"]]"],
     read: |value| read(value).map(|groups| Partition(groups).into()),
     drawn: &[
-        RandomFault {
-            weight: weight("partition", "2", "isolate some nodes from the others"),
-            of: Victims::Nodes,
-            draw,
-        },
-        RandomFault {
-            weight: weight("partial_partition", "0", "cut only the link between two nodes"),
-            of: Victims::Nodes,
-            draw: |draw| {
-                let (free, other) = draw.two_nodes()?;
-                Some(Partition(vec![vec![other], vec![free]]).into())
-            },
-        },
-        RandomFault {
-            weight: weight(
-                "isolate_zone",
-                "0",
-                "isolate a zone from the other nodes, within `max_concurrent`",
-            ),
-            of: Victims::Nodes,
-            draw: |draw| Some(Partition(vec![vec![draw.zone()?]]).into()),
-        },
+        weight("partition", "2", "isolate some nodes from the others").on_nodes(draw),
+        weight("partial_partition", "0", "cut only the link between two nodes").on_nodes(|draw| {
+            let (free, other) = draw.two_nodes()?;
+            Some(Partition(vec![vec![other], vec![free]]).into())
+        }),
+        weight(
+            "isolate_zone",
+            "0",
+            "isolate a zone from the other nodes, within `max_concurrent`",
+        )
+        .on_nodes(|draw| Some(Partition(vec![vec![draw.zone()?]]).into())),
     ],
 };
 

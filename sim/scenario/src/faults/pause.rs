@@ -1,7 +1,7 @@
 //! `pause`: a process freezes.
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, Entry, FaultKind, Primitives, RandomFault, Target, Victims, active_fault, target};
+use super::{Applied, Entry, FaultKind, Primitives, Target, active_fault, target};
 use crate::toml_file::keys::Type;
 
 pub const ENTRY: Entry = Entry {
@@ -17,25 +17,15 @@ pub const ENTRY: Entry = Entry {
     examples: &["\"client app/2\""],
     read: |value| target::read(value).map(|target| Pause(target).into()),
     drawn: &[
-        RandomFault {
-            weight: weight("pause", "1", "freeze a node for a while"),
-            of: Victims::Nodes,
-            draw: |draw| draw.node().map(|node| Pause(node).into()),
-        },
-        RandomFault {
-            weight: weight(
-                "pause_worker",
-                "0",
-                "freeze a worker and its consumer, or a program, for a while",
-            ),
-            of: Victims::Workers,
-            draw: |draw| draw.worker_or_program().map(|worker| Pause(worker).into()),
-        },
-        RandomFault {
-            weight: weight("pause_client", "0", "freeze a producer, consumer or worker for a while"),
-            of: Victims::Others,
-            draw: |draw| Some(Pause(draw.client()?).into()),
-        },
+        weight("pause", "1", "freeze a node for a while").on_nodes(|draw| draw.node().map(|node| Pause(node).into())),
+        weight(
+            "pause_worker",
+            "0",
+            "freeze a worker and its consumer, or a program, for a while",
+        )
+        .on_workers(|draw| draw.worker_or_program().map(|worker| Pause(worker).into())),
+        weight("pause_client", "0", "freeze a producer, consumer or worker for a while")
+            .on_others(|draw| Some(Pause(draw.client()?).into())),
     ],
 };
 

@@ -4,9 +4,7 @@ use core::time::Duration;
 
 use super::active_fault::keep_down;
 use super::kind_keys::{kind, weight};
-use super::{
-    Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims, target,
-};
+use super::{Applied, Entry, FaultContext, FaultKind, Primitives, Target, ValidationError, target};
 use crate::toml_file::keys::Type;
 
 pub const ENTRY: Entry = Entry {
@@ -22,37 +20,25 @@ pub const ENTRY: Entry = Entry {
     read: |value| target::read(value).map(|target| PowerLoss(target).into()),
     // The weights default to 0, because Kafka flushes lazily and never guaranteed the data that a power loss destroys.
     drawn: &[
-        RandomFault {
-            weight: weight("power_loss", "0", "cut a node's power for a while"),
-            of: Victims::Nodes,
-            draw: |draw| draw.node().map(|node| PowerLoss(node).into()),
-        },
-        RandomFault {
-            weight: weight(
-                "power_loss_of_some",
-                "0",
-                "cut the power of two or more nodes at once, but not of all, within `max_concurrent`",
-            ),
-            of: Victims::Nodes,
-            draw: |draw| {
-                let nodes = draw.some_nodes(2, draw.nodes.len() - 1)?;
-                Some(PowerLoss(Target::Several(nodes)).into())
-            },
-        },
-        RandomFault {
-            weight: weight("power_loss_of_all", "0", "cut the power of all nodes at once"),
-            of: Victims::Nodes,
-            draw: |_| Some(PowerLoss(Target::All).into()),
-        },
-        RandomFault {
-            weight: weight(
-                "power_loss_of_zone",
-                "0",
-                "cut the power of all nodes of a zone, within `max_concurrent`",
-            ),
-            of: Victims::Nodes,
-            draw: |draw| Some(PowerLoss(draw.zone()?).into()),
-        },
+        weight("power_loss", "0", "cut a node's power for a while")
+            .on_nodes(|draw| draw.node().map(|node| PowerLoss(node).into())),
+        weight(
+            "power_loss_of_some",
+            "0",
+            "cut the power of two or more nodes at once, but not of all, within `max_concurrent`",
+        )
+        .on_nodes(|draw| {
+            let nodes = draw.some_nodes(2, draw.nodes.len() - 1)?;
+            Some(PowerLoss(Target::Several(nodes)).into())
+        }),
+        weight("power_loss_of_all", "0", "cut the power of all nodes at once")
+            .on_nodes(|_| Some(PowerLoss(Target::All).into())),
+        weight(
+            "power_loss_of_zone",
+            "0",
+            "cut the power of all nodes of a zone, within `max_concurrent`",
+        )
+        .on_nodes(|draw| Some(PowerLoss(draw.zone()?).into())),
     ],
 };
 

@@ -7,8 +7,7 @@ use broker_core::config::{ANONYMOUS, QuotaEntity, QuotaKind};
 use super::kind_keys::{kind, weight};
 use super::quota_keys::{self, DEFAULT};
 use super::{
-    ActiveFault, Applied, Draw, Entry, Fault, FaultContext, FaultKind, Primitives, RandomFault, Target,
-    ValidationError, Victims, below,
+    ActiveFault, Applied, Draw, Entry, Fault, FaultContext, FaultKind, Primitives, Target, ValidationError, below,
 };
 use crate::toml_file::keys::{Default::*, Rule, Section, Type, key, optional};
 use crate::toml_file::reader::Value;
@@ -22,11 +21,7 @@ pub const ENTRY: Entry = Entry {
         "{ user = \"<default>\", remove = [\"producer_byte_rate\"] }",
     ],
     read,
-    drawn: &[RandomFault {
-        weight: weight("quota", "0", "limit clients to between 2 and 200 kB/s"),
-        of: Victims::Others,
-        draw,
-    }],
+    drawn: &[weight("quota", "0", "limit clients to between 2 and 200 kB/s").on_others(draw)],
 };
 
 const SECTION: Section = Section {

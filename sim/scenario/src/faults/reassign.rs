@@ -6,8 +6,7 @@ use std::collections::BTreeSet;
 use super::kind_keys::{kind, weight};
 use super::layout::{Assignment, Member, Planner, Procedure};
 use super::{
-    Applied, BROKER_ID, Draw, Entry, Fault, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError,
-    Victims, below,
+    Applied, BROKER_ID, Draw, Entry, Fault, FaultContext, FaultKind, Primitives, Target, ValidationError, below,
 };
 use crate::toml_file::keys::{Default::*, Rule, Section, Type, key, optional};
 use crate::toml_file::reader::{self, Table};
@@ -24,15 +23,12 @@ pub const ENTRY: Entry = Entry {
         "{ file = \"plan.json\" }",
     ],
     read,
-    drawn: &[RandomFault {
-        weight: weight(
-            "reassign",
-            "0",
-            "spread a topic, drain a broker or move one partition, with or without a throttle",
-        ),
-        of: Victims::Others,
-        draw,
-    }],
+    drawn: &[weight(
+        "reassign",
+        "0",
+        "spread a topic, drain a broker or move one partition, with or without a throttle",
+    )
+    .on_others(draw)],
 };
 
 const BROKERS: Type = Type::NonEmpty(&BROKER_ID);

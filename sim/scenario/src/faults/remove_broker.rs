@@ -3,10 +3,7 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{
-    Applied, BROKER_ID, Entry, Fault, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError,
-    Victims,
-};
+use super::{Applied, BROKER_ID, Entry, Fault, FaultContext, FaultKind, Primitives, Target, ValidationError};
 
 pub const ENTRY: Entry = Entry {
     key: kind(
@@ -17,15 +14,13 @@ pub const ENTRY: Entry = Entry {
     allows: "nothing",
     examples: &["4"],
     read: |value| Some(RemoveBroker(value.count()?).into()),
-    drawn: &[RandomFault {
-        weight: weight("remove_broker", "0", "remove a broker once it has no replicas"),
-        of: Victims::Others,
-        draw: |draw| {
+    drawn: &[
+        weight("remove_broker", "0", "remove a broker once it has no replicas").on_others(|draw| {
             let fault = RemoveBroker(draw.broker());
             let is_possible = fault.problems(Duration::ZERO, draw.scenario).is_empty();
             is_possible.then(|| Fault::from(fault))
-        },
-    }],
+        }),
+    ],
 };
 
 /// Takes the broker with this id out of the cluster.

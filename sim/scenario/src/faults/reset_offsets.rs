@@ -7,9 +7,7 @@ use reports::units::show_duration;
 use super::kind_keys::{kind, weight};
 use super::new_offset::NewOffset;
 use super::scope::{PARTITION, Scope};
-use super::{
-    Applied, Entry, Fault, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims,
-};
+use super::{Applied, Entry, Fault, FaultContext, FaultKind, Primitives, Target, ValidationError};
 use crate::toml_file::keys::Default::*;
 use crate::toml_file::keys::{Rule, Section, Type, key, optional};
 use crate::toml_file::reader::{Table, Value};
@@ -25,28 +23,25 @@ pub const ENTRY: Entry = Entry {
         "{ group = \"billing\", topic = \"orders\", partition = 0, shift_by = 1 }",
     ],
     read,
-    drawn: &[RandomFault {
-        weight: weight(
-            "reset_offsets",
-            "0",
-            "reset a group to the earliest or latest offsets, if it has no members",
-        ),
-        of: Victims::Others,
-        draw: |draw| {
-            let mut groups = draw.scenario.groups.clone();
-            groups.retain(|group| !draw.scenario.share_groups.contains(group));
-            let reset = ResetOffsets {
-                group: draw.one_of(&groups)?,
-                scope: Scope::All,
-                to: if draw.severity > 0.5 {
-                    NewOffset::Latest
-                } else {
-                    NewOffset::Earliest
-                },
-            };
-            Some(reset.into())
-        },
-    }],
+    drawn: &[weight(
+        "reset_offsets",
+        "0",
+        "reset a group to the earliest or latest offsets, if it has no members",
+    )
+    .on_others(|draw| {
+        let mut groups = draw.scenario.groups.clone();
+        groups.retain(|group| !draw.scenario.share_groups.contains(group));
+        let reset = ResetOffsets {
+            group: draw.one_of(&groups)?,
+            scope: Scope::All,
+            to: if draw.severity > 0.5 {
+                NewOffset::Latest
+            } else {
+                NewOffset::Earliest
+            },
+        };
+        Some(reset.into())
+    })],
 };
 
 const TARGETS: &[&str] = &["to", "shift_by", "by_duration"];

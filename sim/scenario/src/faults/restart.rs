@@ -1,7 +1,7 @@
 //! `restart`: kills a process and restarts it immediately.
 
 use super::kind_keys::{kind, weight};
-use super::{Applied, Entry, FaultKind, Primitives, RandomFault, Target, Victims, target};
+use super::{Applied, Entry, FaultKind, Primitives, Target, target};
 use crate::toml_file::keys::Type;
 
 pub const ENTRY: Entry = Entry {
@@ -10,20 +10,14 @@ pub const ENTRY: Entry = Entry {
     examples: &["\"the controller\""],
     read: |value| target::read(value).map(|target| Restart(target).into()),
     drawn: &[
-        RandomFault {
-            weight: weight("restart", "1", "kill a node and restart it immediately"),
-            of: Victims::Nodes,
-            draw: |draw| draw.node().map(|node| Restart(node).into()),
-        },
-        RandomFault {
-            weight: weight(
-                "restart_worker",
-                "0",
-                "kill a worker or a program and restart it immediately",
-            ),
-            of: Victims::Workers,
-            draw: |draw| draw.worker_or_program().map(|worker| Restart(worker).into()),
-        },
+        weight("restart", "1", "kill a node and restart it immediately")
+            .on_nodes(|draw| draw.node().map(|node| Restart(node).into())),
+        weight(
+            "restart_worker",
+            "0",
+            "kill a worker or a program and restart it immediately",
+        )
+        .on_workers(|draw| draw.worker_or_program().map(|worker| Restart(worker).into())),
     ],
 };
 

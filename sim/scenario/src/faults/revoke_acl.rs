@@ -6,10 +6,7 @@ use sim_events::history::Effect;
 
 use super::acl_keys::{ACL, AclEntry};
 use super::kind_keys::{kind, weight};
-use super::{
-    Applied, Draw, Entry, Fault, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims,
-    active_fault,
-};
+use super::{Applied, Draw, Entry, Fault, FaultContext, FaultKind, Primitives, Target, ValidationError, active_fault};
 use crate::toml_file::keys::{Section, Type};
 
 pub const ENTRY: Entry = Entry {
@@ -23,11 +20,7 @@ pub const ENTRY: Entry = Entry {
         "{ user = \"*\", deny = [\"Create\"], cluster = true }",
     ],
     read: |value| Some(RevokeAcl(AclEntry::read(&value.table()?)).into()),
-    drawn: &[RandomFault {
-        weight: weight("revoke_acl", "0", "delete a permission of `[authorizer]` for a while"),
-        of: Victims::Others,
-        draw,
-    }],
+    drawn: &[weight("revoke_acl", "0", "delete a permission of `[authorizer]` for a while").on_others(draw)],
 };
 
 const SECTION: Section = Section {

@@ -3,9 +3,7 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{
-    Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims, active_fault,
-};
+use super::{Applied, Entry, FaultContext, FaultKind, Primitives, Target, ValidationError, active_fault};
 use crate::toml_file::keys::Type;
 use crate::toml_file::writer::text;
 
@@ -19,11 +17,10 @@ pub const ENTRY: Entry = Entry {
              records with the same key (`retry-key-order`)",
     examples: &["\"ledger\""],
     read: |value| Some(ServiceDown(value.text()?.to_owned()).into()),
-    drawn: &[RandomFault {
-        weight: weight("service_down", "0", "let a service refuse all calls for a while"),
-        of: Victims::Workers,
-        draw: |draw| Some(ServiceDown(draw.one_of(&draw.scenario.services)?).into()),
-    }],
+    drawn: &[
+        weight("service_down", "0", "let a service refuse all calls for a while")
+            .on_workers(|draw| Some(ServiceDown(draw.one_of(&draw.scenario.services)?).into())),
+    ],
 };
 
 /// Makes every call to the named service fail without side effects.

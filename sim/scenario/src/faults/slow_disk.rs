@@ -3,10 +3,7 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{
-    Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims, active_fault,
-    slowdown,
-};
+use super::{Applied, Entry, FaultContext, FaultKind, Primitives, Target, ValidationError, active_fault, slowdown};
 use crate::toml_file::keys::{Section, Type};
 
 pub const ENTRY: Entry = Entry {
@@ -19,14 +16,12 @@ pub const ENTRY: Entry = Entry {
              that `pause` allows",
     examples: &["{ target = \"all\", factor = 20 }"],
     read: |value| slowdown::read(value).map(|(target, factor)| SlowDisk(target, factor).into()),
-    drawn: &[RandomFault {
-        weight: weight("slow_disk", "1", "slow a disk down, 2 to 100 times"),
-        of: Victims::Nodes,
-        draw: |draw| {
+    drawn: &[
+        weight("slow_disk", "1", "slow a disk down, 2 to 100 times").on_nodes(|draw| {
             let factor = libm::exp2(1.0 + draw.severity * 5.6);
             draw.node().map(|node| SlowDisk(node, factor).into())
-        },
-    }],
+        }),
+    ],
 };
 
 const SECTION: Section = Section {

@@ -3,10 +3,7 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{
-    Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims, active_fault,
-    slowdown,
-};
+use super::{Applied, Entry, FaultContext, FaultKind, Primitives, Target, ValidationError, active_fault, slowdown};
 use crate::toml_file::keys::{Section, Type};
 
 pub const ENTRY: Entry = Entry {
@@ -16,11 +13,8 @@ pub const ENTRY: Entry = Entry {
              reported as `overload`",
     examples: &["{ target = \"client billing/1\", factor = 10 }"],
     read: |value| slowdown::read(value).map(|(target, factor)| SlowProgram(target, factor).into()),
-    drawn: &[RandomFault {
-        weight: weight("slow_worker", "0", "make a worker up to 50 times slower"),
-        of: Victims::Workers,
-        draw: |draw| Some(SlowProgram(draw.worker()?, libm::round(2.0 + 48.0 * draw.severity)).into()),
-    }],
+    drawn: &[weight("slow_worker", "0", "make a worker up to 50 times slower")
+        .on_workers(|draw| Some(SlowProgram(draw.worker()?, libm::round(2.0 + 48.0 * draw.severity)).into()))],
 };
 
 const SECTION: Section = Section {

@@ -3,10 +3,7 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{
-    ActiveFault, Applied, Entry, FaultContext, FaultKind, Node, Primitives, RandomFault, Target, ValidationError,
-    Victims, target,
-};
+use super::{ActiveFault, Applied, Entry, FaultContext, FaultKind, Node, Primitives, Target, ValidationError, target};
 use crate::toml_file::keys::Type;
 
 pub const ENTRY: Entry = Entry {
@@ -22,11 +19,8 @@ pub const ENTRY: Entry = Entry {
              idempotence is a `duplicate`",
     examples: &["\"broker 2\""],
     read: |value| target::read(value).map(|target| StallAppends(target).into()),
-    drawn: &[RandomFault {
-        weight: weight("stall_appends", "0", "make a node's appends wait for a while"),
-        of: Victims::Nodes,
-        draw: |draw| draw.node().map(|node| StallAppends(node).into()),
-    }],
+    drawn: &[weight("stall_appends", "0", "make a node's appends wait for a while")
+        .on_nodes(|draw| draw.node().map(|node| StallAppends(node).into()))],
 };
 
 /// Appends, syncs and reads from the disk wait until the fault ends.

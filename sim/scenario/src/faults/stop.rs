@@ -4,9 +4,7 @@ use core::time::Duration;
 
 use super::active_fault::keep_down;
 use super::kind_keys::{kind, weight};
-use super::{
-    Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims, target,
-};
+use super::{Applied, Entry, FaultContext, FaultKind, Primitives, Target, ValidationError, target};
 use crate::toml_file::keys::Type;
 
 pub const ENTRY: Entry = Entry {
@@ -22,24 +20,18 @@ pub const ENTRY: Entry = Entry {
     examples: &["\"client billing/2\""],
     read: |value| target::read(value).map(|target| Stop(target).into()),
     drawn: &[
-        RandomFault {
-            weight: weight(
-                "stop",
-                "0",
-                "ask a node to shut down gracefully, and start it after a while",
-            ),
-            of: Victims::Nodes,
-            draw: |draw| draw.node().map(|node| Stop(node).into()),
-        },
-        RandomFault {
-            weight: weight(
-                "stop_worker",
-                "0",
-                "ask a worker or a program to shut down gracefully, and start it after a while",
-            ),
-            of: Victims::Workers,
-            draw: |draw| Some(Stop(draw.worker_or_program()?).into()),
-        },
+        weight(
+            "stop",
+            "0",
+            "ask a node to shut down gracefully, and start it after a while",
+        )
+        .on_nodes(|draw| draw.node().map(|node| Stop(node).into())),
+        weight(
+            "stop_worker",
+            "0",
+            "ask a worker or a program to shut down gracefully, and start it after a while",
+        )
+        .on_workers(|draw| Some(Stop(draw.worker_or_program()?).into())),
     ],
 };
 

@@ -4,9 +4,7 @@ use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
 use super::stop::stop;
-use super::{
-    Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims, target,
-};
+use super::{Applied, Entry, FaultContext, FaultKind, Primitives, Target, ValidationError, target};
 use crate::toml_file::keys::Type;
 
 pub const ENTRY: Entry = Entry {
@@ -18,11 +16,10 @@ pub const ENTRY: Entry = Entry {
     allows: "everything that `stop` allows",
     examples: &["\"leader of orders/0\""],
     read: |value| target::read(value).map(|target| StopInSync(target).into()),
-    drawn: &[RandomFault {
-        weight: weight("stop_in_sync", "0", "stop a node once no partition is under-replicated"),
-        of: Victims::Nodes,
-        draw: |draw| Some(StopInSync(draw.node()?).into()),
-    }],
+    drawn: &[
+        weight("stop_in_sync", "0", "stop a node once no partition is under-replicated")
+            .on_nodes(|draw| Some(StopInSync(draw.node()?).into())),
+    ],
 };
 
 /// Asks a broker or controller to shut down gracefully as soon as no server is down or stopping, and every ISR is

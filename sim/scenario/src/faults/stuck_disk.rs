@@ -3,10 +3,7 @@
 use core::time::Duration;
 
 use super::kind_keys::{kind, weight};
-use super::{
-    Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims, active_fault,
-    target,
-};
+use super::{Applied, Entry, FaultContext, FaultKind, Primitives, Target, ValidationError, active_fault, target};
 use crate::toml_file::keys::Type;
 
 pub const ENTRY: Entry = Entry {
@@ -20,11 +17,8 @@ pub const ENTRY: Entry = Entry {
     allows: "no anomaly by itself: requests that wait for the disk are not acknowledged",
     examples: &["\"broker 2\""],
     read: |value| target::read(value).map(|target| StuckDisk(target).into()),
-    drawn: &[RandomFault {
-        weight: weight("stuck_disk", "0", "make a node's disk hang for a while"),
-        of: Victims::Nodes,
-        draw: |draw| draw.node().map(|node| StuckDisk(node).into()),
-    }],
+    drawn: &[weight("stuck_disk", "0", "make a node's disk hang for a while")
+        .on_nodes(|draw| draw.node().map(|node| StuckDisk(node).into()))],
 };
 
 /// Keeps the disk from completing any operation until the fault ends.

@@ -5,10 +5,7 @@ use core::time::Duration;
 use sim_events::history::Effect;
 
 use super::kind_keys::{kind, weight};
-use super::{
-    Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims, active_fault,
-    target,
-};
+use super::{Applied, Entry, FaultContext, FaultKind, Primitives, Target, ValidationError, active_fault, target};
 use crate::toml_file::keys::Type;
 
 pub const ENTRY: Entry = Entry {
@@ -21,11 +18,8 @@ pub const ENTRY: Entry = Entry {
              process its records again (`reprocessed`)",
     examples: &["\"client billing/1\""],
     read: |value| target::read(value).map(|target| StuckPoll(target).into()),
-    drawn: &[RandomFault {
-        weight: weight("stuck_poll", "0", "keep a worker from polling for a while"),
-        of: Victims::Workers,
-        draw: |draw| Some(StuckPoll(draw.worker()?).into()),
-    }],
+    drawn: &[weight("stuck_poll", "0", "keep a worker from polling for a while")
+        .on_workers(|draw| Some(StuckPoll(draw.worker()?).into()))],
 };
 
 /// Pauses a program but not its client library, so that heartbeats continue while nothing polls.

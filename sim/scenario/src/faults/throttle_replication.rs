@@ -5,10 +5,7 @@ use core::time::Duration;
 use broker_core::config::{ConfigChange, ThrottleSide};
 
 use super::kind_keys::{kind, weight};
-use super::{
-    ActiveFault, Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims,
-    below,
-};
+use super::{ActiveFault, Applied, Entry, FaultContext, FaultKind, Primitives, Target, ValidationError, below};
 use crate::toml_file::keys::Type;
 use crate::toml_file::section::section;
 
@@ -17,22 +14,19 @@ pub const ENTRY: Entry = Entry {
     allows: "a replica that is out of sync catches up slowly, or never if the topic's own traffic uses up the rate",
     examples: &["{ topic = \"orders\", rate = \"1MB/s\", side = \"leader\" }"],
     read: |value| Some(ThrottleReplication::read(&value.table()?).into()),
-    drawn: &[RandomFault {
-        weight: weight(
-            "throttle_replication",
-            "0",
-            "limit the replication of a topic to between 2 and 200 kB/s",
-        ),
-        of: Victims::Others,
-        draw: |draw| {
-            let throttle = ThrottleReplication {
-                topic: draw.topic()?.name,
-                rate: (2_000.0 * libm::pow(100.0, draw.severity)) as u64,
-                side: SIDES[below(draw.other_bits, SIDES.len() as u64) as usize],
-            };
-            Some(throttle.into())
-        },
-    }],
+    drawn: &[weight(
+        "throttle_replication",
+        "0",
+        "limit the replication of a topic to between 2 and 200 kB/s",
+    )
+    .on_others(|draw| {
+        let throttle = ThrottleReplication {
+            topic: draw.topic()?.name,
+            rate: (2_000.0 * libm::pow(100.0, draw.severity)) as u64,
+            side: SIDES[below(draw.other_bits, SIDES.len() as u64) as usize],
+        };
+        Some(throttle.into())
+    })],
 };
 
 const SIDES: &[&str] = &["both", "leader", "follower"];

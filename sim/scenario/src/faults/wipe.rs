@@ -4,9 +4,7 @@ use core::time::Duration;
 
 use super::active_fault::keep_down;
 use super::kind_keys::{kind, weight};
-use super::{
-    Applied, Entry, FaultContext, FaultKind, Primitives, RandomFault, Target, ValidationError, Victims, target,
-};
+use super::{Applied, Entry, FaultContext, FaultKind, Primitives, Target, ValidationError, target};
 use crate::toml_file::keys::Type;
 
 pub const ENTRY: Entry = Entry {
@@ -24,11 +22,8 @@ pub const ENTRY: Entry = Entry {
              help",
     examples: &["\"broker 2\""],
     read: |value| target::read(value).map(|target| Wipe(target).into()),
-    drawn: &[RandomFault {
-        weight: weight("wipe", "0", "kill a node for a while and replace its disk"),
-        of: Victims::Nodes,
-        draw: |draw| draw.node().map(|node| Wipe(node).into()),
-    }],
+    drawn: &[weight("wipe", "0", "kill a node for a while and replace its disk")
+        .on_nodes(|draw| draw.node().map(|node| Wipe(node).into()))],
 };
 
 /// Kills the process and replaces its disk with an empty one. The process restarts when the fault ends.

@@ -124,9 +124,7 @@ impl<'i> Drawer<'i> {
     fn table(&mut self, entries: &mut DeTable<'i>, section: Option<&'static Section>, path: &str) {
         let mut left_out = Vec::new();
         for (key, value) in entries.iter_mut().filter(|(_, value)| may_draw(value.get_ref())) {
-            let takes = section
-                .and_then(|section| section.key(key.get_ref()))
-                .map(|key| key.takes);
+            let takes = section.and_then(|section| Some(section.key(key.get_ref())?.takes));
             if matches!(takes, Some(Type::Strings)) {
                 continue;
             }

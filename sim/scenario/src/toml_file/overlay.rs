@@ -10,9 +10,7 @@ use super::keys::{Section, Type};
 /// the others are appended. An empty list in `above` clears the list in `below`.
 pub fn overlay<'i>(mut below: DeTable<'i>, above: DeTable<'i>, section: Option<&'static Section>) -> DeTable<'i> {
     for (key, value) in above {
-        let takes = section
-            .and_then(|section| section.key(key.get_ref()))
-            .map(|key| key.takes);
+        let takes = section.and_then(|section| Some(section.key(key.get_ref())?.takes));
         let value = match below.remove(&key) {
             Some(old) => over(old, value, takes),
             None => value,

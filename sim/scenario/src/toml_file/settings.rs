@@ -500,20 +500,12 @@ const INTS: &[&str] = &[
     "transactional.id.expiration.ms",
 ];
 
-/// The INT settings whose values exceed `i32::MAX`.
-pub fn too_large<T: serde::Serialize>(config: &T) -> Vec<&'static str> {
-    OutOfBounds::of(config).too_large
-}
-
-/// The settings that are below their minimum, each with that minimum.
-pub fn too_small<T: serde::Serialize>(config: &T) -> Vec<(&'static str, i64)> {
-    OutOfBounds::of(config).too_small
-}
-
-/// The results of [`too_small`] and [`too_large`]. They are computed in one pass, because this runs for every seed of a
-/// file with draws.
+/// The settings that are out of bounds. Both lists are computed in one pass, because this runs for every seed of a file
+/// with draws.
 pub(crate) struct OutOfBounds {
+    /// The settings that are below their minimum, each with that minimum.
     pub too_small: Vec<(&'static str, i64)>,
+    /// The INT settings whose values exceed `i32::MAX`.
     pub too_large: Vec<&'static str>,
 }
 

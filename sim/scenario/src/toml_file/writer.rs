@@ -214,14 +214,6 @@ pub(crate) fn named(entries: &[(String, impl ToString)]) -> Option<String> {
     (!entries.is_empty()).then(|| inline(written))
 }
 
-/// Formats the Kafka settings that differ from `base` as an inline table.
-///
-/// # Panics
-/// If the settings do not serialize to a TOML table.
-pub fn differences<T: serde::Serialize>(settings: &T, base: &T) -> String {
-    self::settings(&changed(settings, base))
-}
-
 /// The Kafka settings that differ from `base`.
 pub(super) fn changed<T: serde::Serialize>(settings: &T, base: &T) -> toml::Table {
     let table = |settings| toml::Table::try_from(settings).expect("settings are numbers, texts and truth values");

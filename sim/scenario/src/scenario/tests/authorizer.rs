@@ -3,7 +3,7 @@
 use crate::scenario::parse::parse;
 use crate::toml_file::error::ScenarioError;
 
-fn assert_refused(text: &str, expected: &str) {
+pub(super) fn assert_refused(text: &str, expected: &str) {
     let Err(ScenarioError::Invalid { problems, .. }) = parse("a", "a.toml", text) else {
         panic!("accepted: {text}");
     };

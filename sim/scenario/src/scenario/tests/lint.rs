@@ -1,7 +1,6 @@
 //! Tests each lint rule with a scenario that triggers the warning, and with the settings that remove it.
 
 use super::*;
-use crate::scenario::lint::warnings;
 
 /// A scenario as a list of `(table, keys)`. Later keys replace earlier ones; the table `""` is the top level.
 type Keys<'a> = &'a [(&'a str, &'a str)];
@@ -35,9 +34,7 @@ fn file(layers: &[Keys<'_>]) -> String {
 }
 
 fn messages(layers: &[Keys<'_>]) -> Vec<String> {
-    let text = file(layers);
-    let parsed = parse("test", "test.toml", &text).unwrap_or_else(|error| panic!("{}", error.render(false)));
-    let found = warnings(&parsed.scenario, &parsed.marks).into_iter();
+    let found = warnings_of(&file(layers)).into_iter();
     found.map(|problem| problem.message).collect()
 }
 
@@ -52,6 +49,10 @@ fn warns(expected: &str, problem: Keys<'_>, cures: &[Keys<'_>]) {
 }
 
 const APPEND_TIME: Keys<'static> = &[("topics", "config = { 'message.timestamp.type' = 'LogAppendTime' }")];
+const MORE_PARTITIONS: (&str, &str) = (
+    "faults",
+    "at = '20s', create_partitions = { topic = 't', partitions = 4 }",
+);
 const GZIP: Keys<'static> = &[("producers", "config = { 'compression.type' = 'gzip' }")];
 
 #[test]
@@ -134,10 +135,7 @@ fn latest_skips_on_new_partitions() {
         "skips any records",
         &[
             ("workers", "consumer = { 'auto.offset.reset' = 'latest' }"),
-            (
-                "faults",
-                "at = '20s', create_partitions = { topic = 't', partitions = 4 }",
-            ),
+            MORE_PARTITIONS,
         ],
         &[
             &[("workers", "consumer = { 'auto.offset.reset' = 'earliest' }")],
@@ -473,8 +471,7 @@ fn libraries_that_hash_keys_differently() {
              {{ name = 'a', topic = 't', rate = 1, {KEYS}, config = {{ 'trial.client' = {one} }} }},\n\
              {{ name = 'b', topic = 't', rate = 1, {KEYS}, config = {{ 'trial.client' = {other} }} }}]"
         );
-        let parsed = parse("test", "test.toml", &text).unwrap_or_else(|error| panic!("{}", error.render(false)));
-        let found = warnings(&parsed.scenario, &parsed.marks).into_iter();
+        let found = warnings_of(&text).into_iter();
         found.map(|problem| format!("{problem:?}")).collect::<String>()
     };
     let found = problems("'librdkafka'", "'java'");
@@ -523,13 +520,7 @@ fn what_kafka_go_does_not_read_and_does_not_drop() {
     );
     warns(
         "until its group next rebalances",
-        &[
-            ("workers", KAFKA_GO),
-            (
-                "faults",
-                "at = '20s', create_partitions = { topic = 't', partitions = 4 }",
-            ),
-        ],
+        &[("workers", KAFKA_GO), MORE_PARTITIONS],
         &[&[(
             "workers",
             "consumer = { 'trial.client' = 'kafka-go', WatchPartitionChanges = true }",

@@ -25,24 +25,37 @@ use proptest::prelude::*;
 
 use super::examples::FULL;
 use super::keys::{INCLUDE, sections};
-use super::parse::parse;
+use super::parse::{Parsed, parse};
 use super::write::to_toml;
 use super::*;
 use crate::faults::Target;
 use crate::faults::partition::Partition;
 use crate::nemesis;
-use crate::toml_file::error::{ScenarioError, Severity, render_problems};
+use crate::toml_file::error::{Problem, ScenarioError, Severity, render_problems};
 use crate::toml_file::keys::{Default, Key, Section};
 use crate::toml_file::sources::Sources;
 
 /// The shortest valid scenario. Everything else has a default.
 const TOPIC: &str = "[[topics]]\nname = \"orders\"\n";
 
+fn parsed(text: &str) -> Parsed {
+    parse("test", "test.toml", text).unwrap_or_else(|error| panic!("{}", error.render(false)))
+}
+
 fn read(text: &str) -> Scenario {
-    match parse("test", "test.toml", text) {
-        Ok(parsed) => parsed.scenario,
-        Err(error) => panic!("{}", error.render(false)),
-    }
+    parsed(text).scenario
+}
+
+/// The warnings of lint about a valid file.
+fn warnings_of(text: &str) -> Vec<Problem> {
+    let parsed = parsed(text);
+    super::lint::warnings(&parsed.scenario, &parsed.marks)
+}
+
+/// The warnings of lint, as the command prints them.
+fn doubts(text: &str) -> String {
+    let sources = Sources::one("test.toml", text);
+    render_problems(&sources, &warnings_of(text), Severity::Warning, false)
 }
 
 fn refused(text: &str) -> String {
@@ -53,22 +66,20 @@ fn refused(text: &str) -> String {
 }
 
 /// Renders each file's text followed by its messages, for a snapshot.
-fn messages(files: &[&str], message: impl Fn(&str) -> String) -> String {
-    files
-        .iter()
-        .map(|text| format!("{text}\n{}\n", message(text)))
-        .collect::<Vec<_>>()
-        .join("=====\n")
+fn messages(files: &[impl AsRef<str>], message: impl Fn(&str) -> String) -> String {
+    let texts = files.iter().map(AsRef::as_ref);
+    Vec::from_iter(texts.map(|text| format!("{text}\n{}\n", message(text)))).join("=====\n")
 }
 
-/// Builds one file per entry of `lines`, by appending the entry to a valid topic.
-fn below_topic(lines: &[&str]) -> Vec<String> {
-    lines.iter().map(|line| format!("{TOPIC}{line}")).collect()
+/// Builds one file per entry of `lines`, by appending the entry to a valid topic, and renders its errors.
+fn refused_below_topic(lines: &[impl AsRef<str>]) -> String {
+    let files = Vec::from_iter(lines.iter().map(|line| format!("{TOPIC}{}", line.as_ref())));
+    messages(&files, refused)
 }
 
-fn refused_below_topic(lines: &[&str]) -> String {
-    let files = below_topic(lines);
-    messages(&files.iter().map(String::as_str).collect::<Vec<_>>(), refused)
+fn section_named(name: &str) -> &'static Section {
+    let found = sections().into_iter().find(|section| section.name == name);
+    found.expect("a section")
 }
 
 #[test]
@@ -116,10 +127,7 @@ fn the_defaults_are_those_that_explain_shows() {
         ("limits", "[limits]"),
     ];
     for (name, header) in parts {
-        let section = sections()
-            .into_iter()
-            .find(|section| section.name == name)
-            .expect("a section");
+        let section = section_named(name);
         for (key, default) in defaults(section) {
             let line = format!("{} = {default}\n", key.name);
             if key.name == "topics" {
@@ -154,10 +162,7 @@ fn the_defaults_are_those_that_explain_shows() {
             "[nemesis.weights]\nkill = 3\nrestart = 1\npause = 1\npartition = 2\none_way = 1\nslow_disk = 1\nlink = 1\n",
         ),
     ] {
-        let section = sections()
-            .into_iter()
-            .find(|section| section.name == name)
-            .expect("a section");
+        let section = section_named(name);
         let without = read(&format!("{TOPIC}{header}"));
         for (key, default) in defaults(section) {
             // Skip the keys that only apply to other worker programs.
@@ -221,13 +226,8 @@ fn small_clusters_have_small_defaults() {
         assert_eq!(scenario.topics[0].replication_factor, replicas);
     }
     let dedicated = read(&format!("{TOPIC}[cluster]\ndedicated_controllers = 3"));
-    assert_eq!(
-        (
-            dedicated.cluster.combined_controllers,
-            dedicated.cluster.dedicated_controllers
-        ),
-        (0, 3)
-    );
+    assert_eq!(dedicated.cluster.combined_controllers, 0);
+    assert_eq!(dedicated.cluster.dedicated_controllers, 3);
 }
 
 #[test]
@@ -311,7 +311,6 @@ fn settings_of_kafka_that_are_not_modelled() {
         client("workers", "\"group.remote.assignor\" = \"range\", \"group.instance.id\" = \"\""),
         "[[faults]]\nat = \"1s\"\nwipe = { target = \"broker 1\" }".to_owned(),
     ];
-    let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
     insta::assert_snapshot!("not_modelled", refused_below_topic(&lines));
     // A setting that matches what a trial does anyway is accepted, in any of Kafka's spellings.
     for harmless in [
@@ -353,12 +352,7 @@ fn lint_doubts_settings_that_do_nothing() {
          [[topics]]\nname = \"prices\"\nconfig = {{ \"cleanup.policy\" = \"compact\" }}\n\
          [[producers]]\nname = \"shop\"\ntopic = \"prices\"\nrate = 10\n"
     );
-    let parsed = parse("test", "test.toml", &text).unwrap_or_else(|error| panic!("{}", error.render(false)));
-    let warnings = super::lint::warnings(&parsed.scenario, &parsed.marks);
-    insta::assert_snapshot!(
-        "settings_without_effect",
-        render_problems(&Sources::one("test.toml", &text), &warnings, Severity::Warning, false)
-    );
+    insta::assert_snapshot!("settings_without_effect", doubts(&text));
 }
 
 #[test]
@@ -388,19 +382,13 @@ fn messages_about_types_and_values() {
         "teaches = 2026-01-01\n",
         "topics = 3\n",
     ];
-    let files: Vec<String> = files
-        .iter()
-        .map(|line| {
-            if line.starts_with("topics") {
-                (*line).to_owned()
-            } else {
-                format!("{line}{TOPIC}")
-            }
-        })
-        .collect();
-    let mut text = messages(&files.iter().map(String::as_str).collect::<Vec<_>>(), refused);
+    let files = files.map(|line| match line.starts_with("topics") {
+        true => line.to_owned(),
+        false => format!("{line}{TOPIC}"),
+    });
+    let mut text = messages(&files, refused);
     let producer = |line: &str| format!("[[producers]]\nname = \"p\"\ntopic = \"orders\"\n{line}");
-    let producers: Vec<String> = [
+    let producers = [
         "rate = -1",
         "rate = nan",
         "rate = inf",
@@ -415,14 +403,9 @@ fn messages_about_types_and_values() {
         "rate = 1\nkeys = { distribution = \"uniform\", count = 10, exponent = 2 }",
         "rate = 1\nconfig = { acks = \"some\", \"linger.ms\" = -1, \"enable.idempotence\" = 1, \"batch.size\" = 1.5, retries = [3] }",
         "rate = 1\nconfig = { acks = 2 }",
-    ]
-    .iter()
-    .map(|line| producer(line))
-    .collect();
+    ].map(producer);
     text.push_str("=====\n");
-    text.push_str(&refused_below_topic(
-        &producers.iter().map(String::as_str).collect::<Vec<_>>(),
-    ));
+    text.push_str(&refused_below_topic(&producers));
     text.push_str("=====\n");
     text.push_str(&refused_below_topic(&[
         "partitions = 0",
@@ -463,7 +446,7 @@ fn messages_about_impossible_scenarios() {
 fn messages_about_faults() {
     let fault =
         |lines: &str| format!("[[producers]]\nname = \"app\"\ntopic = \"orders\"\nrate = 1\n[[faults]]\n{lines}");
-    let files: Vec<String> = [
+    let files = [
         "kill = \"broker 1\"",
         "at = \"1s\"",
         "at = \"1s\"\nfor = \"2s\"\nkil = \"broker 1\"",
@@ -493,11 +476,9 @@ fn messages_about_faults() {
         "at = \"1s\"\nhold = { from = \"broker 1\", to = \"broker 2\", api = \"Fecth\" }",
         "at = \"1s\"\nhold = { from = \"broker 1\", to = \"broker 2\", api = \"Sausage\", response = 1 }",
     ]
-    .iter()
-    .map(|lines| fault(lines))
-    .collect();
+    .map(fault);
     let single = format!("{TOPIC}[faults]\nat = \"1s\"");
-    let text = refused_below_topic(&files.iter().map(String::as_str).collect::<Vec<_>>());
+    let text = refused_below_topic(&files);
     insta::assert_snapshot!("faults", format!("{text}=====\n{}", messages(&[&single], refused)));
 }
 
@@ -519,7 +500,7 @@ fn messages_about_the_nemesis() {
 #[test]
 fn messages_about_measures() {
     let clients = "[[producers]]\nname = \"app\"\ntopic = \"orders\"\nrate = 1\n[[workers]]\nname = \"bills\"\ngroup = \"billing\"\ntopics = [\"orders\"]\n";
-    let files: Vec<String> = [
+    let files = [
         "{ below = 1 }",
         "{ that = \"lag(billing)\", for = \"5s\" }",
         "{ that = \"lag(billing).max\", below = 1, for = \"5s\" }",
@@ -544,24 +525,16 @@ fn messages_about_measures() {
         "{ that = \"lag(billing)\", below = 1, aggregate = \"median\" }",
         "{ that = \"failed()\", below = 1, aggregate = \"max\" }",
     ]
-    .iter()
-    .map(|measure| format!("measures = [{measure}]\n{TOPIC}{clients}"))
-    .collect();
-    let files: Vec<&str> = files.iter().map(String::as_str).collect();
+    .map(|measure| format!("measures = [{measure}]\n{TOPIC}{clients}"));
     let text = messages(&files, refused).replace(&format!("{TOPIC}{clients}"), "");
     insta::assert_snapshot!("measures", text);
 }
 
 #[test]
 fn doubts_of_lint() {
-    let doubts = |text: &str| {
-        let parsed = parse("test", "test.toml", text).unwrap_or_else(|error| panic!("{}", error.render(false)));
-        let warnings = super::lint::warnings(&parsed.scenario, &parsed.marks);
-        render_problems(&Sources::one("test.toml", text), &warnings, Severity::Warning, false)
-    };
     let load = "[[producers]]\nname = \"app\"\ntopic = \"orders\"\nrate = 1\n[[consumers]]\nname = \"reader\"\ntopic = \"orders\"\n";
     let head = "teaches = \"something\"\n";
-    let files: Vec<String> = [
+    let files = [
         TOPIC.to_owned(),
         format!("{head}expect = [\"lost-write\", \"lost-write\"]\n{TOPIC}{load}"),
         format!("{head}[cluster]\ncontrollers = 2\n{TOPIC}{load}"),
@@ -569,26 +542,34 @@ fn doubts_of_lint() {
         format!("{head}{TOPIC}[[topics]]\nname = \"other\"\n{load}"),
         format!("{head}{TOPIC}{load}count = 4\n"),
         format!("{head}{TOPIC}[[producers]]\nname = \"p\"\ntopic = \"orders\"\nrate = 0\n{load}"),
-        format!("{head}{TOPIC}[[producers]]\nname = \"p\"\ntopic = \"orders\"\nrate = 1000\nrecord_size = \"2MiB\"\nstop = \"70s\"\nkeys = {{ distribution = \"uniform\", count = 1 }}\n{load}"),
-        format!("{head}{TOPIC}{load}[[producers]]\nname = \"p\"\ntopic = \"orders\"\nrate = 1\nkeys = {{ distribution = \"uniform\", count = 1 }}\nconfig = {{ \"partitioner.ignore.keys\" = true, \"partitioner.availability.timeout.ms\" = 100, \"partitioner.adaptive.partitioning.enable\" = false }}\n"),
-        format!("{head}{TOPIC}replication_factor = 1\n{load}[[faults]]\nat = \"1s\"\nkill = \"a follower of orders/0\"\n"),
-        format!("{head}{TOPIC}{load}[[faults]]\nat = \"1s\"\nfor = \"1s\"\nrestart = \"broker 1\"\n[[faults]]\nat = \"50s\"\nfor = \"20s\"\nlink = {{ from = \"broker 1\", to = \"broker 2\" }}\n[[faults]]\nat = \"1s\"\none_way = {{ from = \"broker 1\", to = \"broker 1\" }}\n"),
+        format!(
+            "{head}{TOPIC}[[producers]]\nname = \"p\"\ntopic = \"orders\"\nrate = 1000\nrecord_size = \"2MiB\"\nstop = \"70s\"\nkeys = {{ distribution = \"uniform\", count = 1 }}\n{load}"
+        ),
+        format!(
+            "{head}{TOPIC}{load}[[producers]]\nname = \"p\"\ntopic = \"orders\"\nrate = 1\nkeys = {{ distribution = \"uniform\", count = 1 }}\nconfig = {{ \"partitioner.ignore.keys\" = true, \"partitioner.availability.timeout.ms\" = 100, \"partitioner.adaptive.partitioning.enable\" = false }}\n"
+        ),
+        format!(
+            "{head}{TOPIC}replication_factor = 1\n{load}[[faults]]\nat = \"1s\"\nkill = \"a follower of orders/0\"\n"
+        ),
+        format!(
+            "{head}{TOPIC}{load}[[faults]]\nat = \"1s\"\nfor = \"1s\"\nrestart = \"broker 1\"\n[[faults]]\nat = \"50s\"\nfor = \"20s\"\nlink = {{ from = \"broker 1\", to = \"broker 2\" }}\n[[faults]]\nat = \"1s\"\none_way = {{ from = \"broker 1\", to = \"broker 1\" }}\n"
+        ),
         format!("{head}{TOPIC}{load}[nemesis]\ninterval = \"2m\"\n"),
         format!("{head}duration = \"20 days\"\n{TOPIC}{load}"),
         format!("{head}duration = \"20 days\"\nlimits = {{ events = 50_000_000 }}\n{TOPIC}{load}"),
         format!("{head}duration = \"60s\"\n{TOPIC}partitions = 10000\n{load}"),
-        format!("{head}{TOPIC}[[producers]]\nname = \"p\"\ntopic = \"orders\"\nrate = 1\nconfig = {{ acks = \"0\" }}\n"),
-        format!("{head}{TOPIC}{load}[[faults]]\nat = \"5s\"\nfor = \"10s\"\nkill = \"broker 1\"\n[[faults]]\nat = \"6s\"\nfor = \"9s\"\npause = \"broker 1\"\n[[faults]]\nat = \"6s\"\nfor = \"9s\"\npartition = [[\"broker 1\"]]\n[[faults]]\nat = \"6s\"\nfor = \"10s\"\nslow_disk = {{ target = \"broker 1\", factor = 9 }}\n[[faults]]\nat = \"14s\"\nrestart = \"broker 1\"\n[[faults]]\nat = \"16s\"\nrestart = \"broker 1\"\n"),
+        format!(
+            "{head}{TOPIC}[[producers]]\nname = \"p\"\ntopic = \"orders\"\nrate = 1\nconfig = {{ acks = \"0\" }}\n"
+        ),
+        format!(
+            "{head}{TOPIC}{load}[[faults]]\nat = \"5s\"\nfor = \"10s\"\nkill = \"broker 1\"\n[[faults]]\nat = \"6s\"\nfor = \"9s\"\npause = \"broker 1\"\n[[faults]]\nat = \"6s\"\nfor = \"9s\"\npartition = [[\"broker 1\"]]\n[[faults]]\nat = \"6s\"\nfor = \"10s\"\nslow_disk = {{ target = \"broker 1\", factor = 9 }}\n[[faults]]\nat = \"14s\"\nrestart = \"broker 1\"\n[[faults]]\nat = \"16s\"\nrestart = \"broker 1\"\n"
+        ),
         format!("{head}{TOPIC}{load}[[faults]]\nat = \"1s\"\npartition = [[\"broker 1\"], [\"broker 1\"]]\n"),
         format!("{head}{TOPIC}{load}config = {{ \"fetch.min.bytes\" = 5000, \"max.partition.fetch.bytes\" = 1000 }}\n"),
         format!("{head}[cluster.hardware]\ndisk_size = \"1MB\"\n{TOPIC}{load}"),
         format!("{head}[cluster.hardware]\ndisk_size = \"1MB\"\n{TOPIC}config = {{ \"retention.ms\" = -1 }}\n{load}"),
-    ]
-    .into();
-    insta::assert_snapshot!(
-        "doubts",
-        messages(&files.iter().map(String::as_str).collect::<Vec<_>>(), doubts)
-    );
+    ];
+    insta::assert_snapshot!("doubts", messages(&files, doubts));
     assert_eq!(
         doubts(&format!(
             "{head}{TOPIC}{load}[[faults]]\nat = \"1s\"\nfor = \"1s\"\nkill = \"leader of orders/0\"\n"
@@ -606,8 +587,7 @@ fn lint_reports_a_partition_that_cuts_nothing() {
              [[consumers]]\nname = \"reader\"\ntopic = \"orders\"\n\
              [[faults]]\nat = \"1s\"\npartition = {groups}\n"
         );
-        let parsed = parse("test", "test.toml", &text).unwrap_or_else(|error| panic!("{}", error.render(false)));
-        let warnings = super::lint::warnings(&parsed.scenario, &parsed.marks);
+        let warnings = warnings_of(&text);
         warnings
             .iter()
             .any(|problem| problem.message.contains("can never fire"))

@@ -7,7 +7,7 @@ const TOPICS: &str = "topics = [{ name = 'a' }, { name = 'b' }]\n";
 const WORKERS: &str = "workers = [{ name = 'w', topics = ['a'] }]\n";
 
 fn noted(level: Level, text: &str) -> Vec<String> {
-    let parsed = parse("test", "test.toml", text).unwrap_or_else(|error| panic!("{}", error.render(false)));
+    let parsed = parsed(text);
     let of_level = notes(&parsed.scenario, &parsed.marks)
         .into_iter()
         .filter(|note| note.level == level);

@@ -18,8 +18,7 @@ fn fault(line: &str) -> String {
 }
 
 fn warnings(text: &str) -> Vec<String> {
-    let parsed = parse("test", "test.toml", &format!("teaches = \"something\"\n{text}")).unwrap();
-    let found = crate::scenario::lint::warnings(&parsed.scenario, &parsed.marks);
+    let found = warnings_of(&format!("teaches = \"something\"\n{text}"));
     found.into_iter().map(|problem| problem.message).collect()
 }
 
@@ -202,7 +201,6 @@ fn messages_about_programs_and_pipelines() {
         format!("{TOPIC}{PRODUCER}value = \"${{guid}}\"\nheader_values = {{ price = \"5$\" }}"),
         "wall_clock = 7258118400001".to_owned(),
     ];
-    let files: Vec<&str> = files.iter().map(String::as_str).collect();
     insta::assert_snapshot!("programs", messages(&files, refused));
 }
 

@@ -117,30 +117,20 @@ fn exports_of_the_same_curve_give_the_same_steps() {
         utf16(&format!("\u{feff}{grafana}"), u16::to_be_bytes),
         b"Zeit;Eing\xe4nge\n01.03.2024 10:00;1.200,5\n01.03.2024 10:01;30\n01.03.2024 10:02;7\n".to_vec(),
     ];
-    let texts = [
-        (grafana, ""),
-        ("1709287200,1200.5\n1709287260.000,3e1\n1709287320,7", ""),
-        (
-            "value,timestamp\n1200.5,1709287200000\n30,1709287260000\n7,1709287320000\n",
-            "",
-        ),
-        ("minute|rate\n0|1 200,5\n1|30\n2|7\n", ""),
-        ("t,n\n23:59,\"1,200.5\"\n00:00,30\n00:01,7\n", ""),
-        (
-            "Time,a\n2024-03-01T10:00Z,1.2005 K req/s\n2024-03-01T11:01+01:00,30 req/s\n2024-03-01T05:02-0500,7 req/s",
-            "",
-        ),
-        (
-            "Date,Time,n,Note\n3/1/24,11:59 AM,1200.5,\n3/1/24,12:00 PM,30,lunch\n3/1/24,12:01 PM,7,\n",
-            "",
-        ),
+    let plain = [
+        grafana,
+        "1709287200,1200.5\n1709287260.000,3e1\n1709287320,7",
+        "value,timestamp\n1200.5,1709287200000\n30,1709287260000\n7,1709287320000\n",
+        "minute|rate\n0|1 200,5\n1|30\n2|7\n",
+        "t,n\n23:59,\"1,200.5\"\n00:00,30\n00:01,7\n",
+        "Time,a\n2024-03-01T10:00Z,1.2005 K req/s\n2024-03-01T11:01+01:00,30 req/s\n2024-03-01T05:02-0500,7 req/s",
+        "Date,Time,n,Note\n3/1/24,11:59 AM,1200.5,\n3/1/24,12:00 PM,30,lunch\n3/1/24,12:01 PM,7,\n",
+        "d,n\n\"Mar 1, 2024\",1200.5\n\"Mar 2, 2024\",30\n\"Mar 3, 2024\",7\n",
+    ];
+    let with_options = [
         (
             "d,n\n01/03/2024,1200.5\n02/03/2024,30\n03/03/2024,7\n",
             ", dates = 'day-first'",
-        ),
-        (
-            "d,n\n\"Mar 1, 2024\",1200.5\n\"Mar 2, 2024\",30\n\"Mar 3, 2024\",7\n",
-            "",
         ),
         // CloudWatch, newest first
         (
@@ -165,6 +155,7 @@ fn exports_of_the_same_curve_give_the_same_steps() {
         ),
     ];
     let encoded = encoded.iter().map(|bytes| (&bytes[..], ""));
+    let texts = plain.into_iter().map(|text| (text, "")).chain(with_options);
     for (content, options) in encoded.chain(texts.map(|(text, options)| (text.as_bytes(), options))) {
         let steps = with_file(content, options, "").map(|scenario| steps(&scenario));
         let text = String::from_utf8_lossy(content);
@@ -267,28 +258,82 @@ fn a_long_file_keeps_its_records_in_fewer_steps() {
 
 #[test]
 fn a_file_that_cannot_be_used_is_named_with_the_line_and_the_way_out() {
-    for (content, options, message, hint) in [
-        ("", "", "it is empty", "each row needs"),
-        ("PK\x03\x04", "", "it is a workbook", "save the sheet as CSV"),
+    let plain = [
+        ("", "it is empty", "each row needs"),
+        ("PK\x03\x04", "it is a workbook", "save the sheet as CSV"),
         (
             "rate\n10\n20\n",
-            "",
             "line 3: `20` is not a time and a rate",
             "each row needs",
         ),
-        ("t,n\n1,\n2,null\n", "", "it has times, but no values", "time range"),
+        ("t,n\n1,\n2,null\n", "it has times, but no values", "time range"),
         (
             "t,n\n1,5\n\n\n2,many\n",
-            "",
             "line 5: `many` is not a number",
             "plain numbers",
         ),
         (
             "t,n\n1,5\n2,3 MB/s\n",
-            "",
             "line 3: `3 MB/s` has another unit than `5` in line 2",
             "of one unit",
         ),
+        (
+            "t,n\n1,5 orders/s\n2,500 morders/s\n",
+            "line 3: `500 morders/s` has another unit",
+            "plain numbers",
+        ),
+        (
+            "t,n\n1,3 kb/s\n",
+            "line 2: `3 kb/s` is an amount of data",
+            "`scale = 0.01`",
+        ),
+        (
+            "t,n\n1,3 ms\n",
+            "line 2: `3 ms` has a unit that is not a rate",
+            "`per` and `scale`",
+        ),
+        (
+            "t,n\n1,3 gb/s\n",
+            "line 2: `3 gb/s` has a unit that is not a rate",
+            "plain numbers",
+        ),
+        (
+            "t,n\n1,#REF!\n2,5\n",
+            "line 2: `#REF!` is not a number",
+            "plain numbers",
+        ),
+        ("t,n\n1,5\n2,-1\n", "line 3: `-1` is negative", "at least 0"),
+        ("t,n\n1,5\n2,1,5\n", "line 3: it has 3 cells", "into quotes"),
+        (
+            "t;n\n1;1,234\n",
+            "line 2: `1,234` may have a decimal",
+            "`decimal = \"point\"`",
+        ),
+        (
+            "t;n\n1;1,5\n2;1.5\n",
+            "line 3: `1.5` has another decimal separator",
+            "in one way",
+        ),
+        (
+            "t,n\n01/02/2024,1\n02/02/2024,2\n",
+            "line 3: `02/02/2024` may begin with",
+            "`dates = ",
+        ),
+        (
+            "t,n\n10:00,1\n10:01,1\n10:61,2\n",
+            "line 4: `10:61` is not a time",
+            "in one way",
+        ),
+        (
+            "t,n\n10:61,2\n10:00,1\n10:01,1\n",
+            "line 2: `10:61` is not a time",
+            "in one way",
+        ),
+        ("t,n\n10:00,1\n10:00,2\n", "line 3: line 2 has another value", "in UTC"),
+        ("t,in,out\n1,2,3\n", "it has 2 series: `in`, `out`", "series = \"all\""),
+        ("t,n\n1,1e300\n", "it asks for more than", "lower `scale`"),
+    ];
+    let with_options = [
         (
             "t,a,b\n1,5 req/s,3 MB/s\n",
             ", series = 'all', scale = 0.1",
@@ -296,87 +341,14 @@ fn a_file_that_cannot_be_used_is_named_with_the_line_and_the_way_out() {
             "`series`",
         ),
         (
-            "t,n\n1,5 orders/s\n2,500 morders/s\n",
-            "",
-            "line 3: `500 morders/s` has another unit",
-            "plain numbers",
-        ),
-        (
-            "t,n\n1,3 kb/s\n",
-            "",
-            "line 2: `3 kb/s` is an amount of data",
-            "`scale = 0.01`",
-        ),
-        (
-            "t,n\n1,3 ms\n",
-            "",
-            "line 2: `3 ms` has a unit that is not a rate",
-            "`per` and `scale`",
-        ),
-        (
-            "t,n\n1,3 gb/s\n",
-            "",
-            "line 2: `3 gb/s` has a unit that is not a rate",
-            "plain numbers",
-        ),
-        (
-            "t,n\n1,#REF!\n2,5\n",
-            "",
-            "line 2: `#REF!` is not a number",
-            "plain numbers",
-        ),
-        ("t,n\n1,5\n2,-1\n", "", "line 3: `-1` is negative", "at least 0"),
-        ("t,n\n1,5\n2,1,5\n", "", "line 3: it has 3 cells", "into quotes"),
-        (
-            "t;n\n1;1,234\n",
-            "",
-            "line 2: `1,234` may have a decimal",
-            "`decimal = \"point\"`",
-        ),
-        (
-            "t;n\n1;1,5\n2;1.5\n",
-            "",
-            "line 3: `1.5` has another decimal separator",
-            "in one way",
-        ),
-        (
-            "t,n\n01/02/2024,1\n02/02/2024,2\n",
-            "",
-            "line 3: `02/02/2024` may begin with",
-            "`dates = ",
-        ),
-        (
-            "t,n\n10:00,1\n10:01,1\n10:61,2\n",
-            "",
-            "line 4: `10:61` is not a time",
-            "in one way",
-        ),
-        (
-            "t,n\n10:61,2\n10:00,1\n10:01,1\n",
-            "",
-            "line 2: `10:61` is not a time",
-            "in one way",
-        ),
-        (
-            "t,n\n10:00,1\n10:00,2\n",
-            "",
-            "line 3: line 2 has another value",
-            "in UTC",
-        ),
-        (
-            "t,in,out\n1,2,3\n",
-            "",
-            "it has 2 series: `in`, `out`",
-            "series = \"all\"",
-        ),
-        (
             "t,in,out\n1,2,3\n",
             ", series = ['inn']",
             "it has no series `inn`",
             "there are: `in`, `out`",
         ),
-        ("t,n\n1,1e300\n", "", "it asks for more than", "lower `scale`"),
-    ] {
+    ];
+    let plain = plain.map(|(content, message, hint)| (content, "", message, hint));
+    for (content, options, message, hint) in plain.into_iter().chain(with_options) {
         let said = with_file(content.as_bytes(), options, "")
             .map(|it| steps(&it))
             .expect_err(content);

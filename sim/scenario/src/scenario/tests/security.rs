@@ -1,7 +1,6 @@
 //! Tests of `[security]` and `revoke`.
 
-use crate::scenario::parse::parse;
-use crate::toml_file::error::ScenarioError;
+use super::authorizer::assert_refused;
 
 #[test]
 fn mistakes_are_refused() {
@@ -21,12 +20,6 @@ fn mistakes_are_refused() {
             "no user `b`",
         ),
     ] {
-        let Err(ScenarioError::Invalid { problems, .. }) = parse("a", "a.toml", &format!("[security]\n{keys}")) else {
-            panic!("accepted: {keys}");
-        };
-        assert!(
-            problems.iter().any(|problem| problem.message.contains(expected)),
-            "{keys}: {problems:?}"
-        );
+        assert_refused(&format!("[security]\n{keys}"), expected);
     }
 }

@@ -31,7 +31,7 @@ fn with(kind: Kind, lines: &str) -> String {
 }
 
 fn noted(text: &str) -> Vec<(Level, String)> {
-    let parsed = parse("test", "test.toml", text).unwrap_or_else(|error| panic!("{}", error.render(false)));
+    let parsed = parsed(text);
     let notes = notes(&parsed.scenario, &parsed.marks).into_iter();
     let shown = notes.filter(|note| note.level != Level::Background);
     shown.map(|note| (note.level, note.problem.message)).collect()

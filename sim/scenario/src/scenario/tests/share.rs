@@ -77,9 +77,7 @@ fn lost_dead_letters_and_short_locks_get_warnings() {
         ),
     ] {
         let text = format!("teaches = 'locks'\n{}", file("4.4", config, worker));
-        let parsed = parse("test", "test.toml", &text).unwrap();
-        let warnings = crate::scenario::lint::warnings(&parsed.scenario, &parsed.marks);
-        let warnings: String = warnings.into_iter().map(|warning| warning.message).collect();
+        let warnings: String = warnings_of(&text).into_iter().map(|warning| warning.message).collect();
         match warning {
             Some(warning) => assert!(warnings.contains(warning), "{warnings}"),
             None => assert_eq!(warnings, ""),

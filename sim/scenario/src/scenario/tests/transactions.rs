@@ -88,6 +88,5 @@ fn mistakes_in_transactions_are_explained() {
         workers("commit = 'transaction'\n[[faults]]\nat = '1s'\nkill = 'the transaction coordinator of copy'"),
         "[cluster.config]\n'transaction.version' = 3\n'trial.transaction.initial.epoch' = 32767".to_owned(),
     ];
-    let files: Vec<&str> = files.iter().map(String::as_str).collect();
     insta::assert_snapshot!("transactions", messages(&files, refused));
 }

@@ -148,10 +148,8 @@ fn messages_about_faults_on_programs() {
 #[test]
 fn doubts_about_workers() {
     let doubts = |text: &str| {
-        let parsed = parse("test", "test.toml", text).unwrap_or_else(|error| panic!("{}", error.render(false)));
-        let warnings = crate::scenario::lint::warnings(&parsed.scenario, &parsed.marks);
         // Warnings about unused topics are irrelevant here.
-        let mut reported = warnings;
+        let mut reported = warnings_of(text);
         reported.retain(|problem| !problem.message.starts_with("nobody uses"));
         render_problems(&Sources::one("test.toml", text), &reported, Severity::Warning, false)
     };

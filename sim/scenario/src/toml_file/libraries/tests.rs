@@ -27,10 +27,8 @@ fn read(text: &str) -> Result<Scenario, String> {
 
 fn try_producer(library: &str, lines: &str) -> Result<ProducerConfig, String> {
     let head = "[[producers]]\nname = 'p'\ntopic = 'orders'\nrate = 1\n[producers.config]";
-    Ok(read(&format!("{head}\ntrial.client = '{library}'\n{lines}"))?
-        .producers
-        .remove(0)
-        .config)
+    let mut scenario = read(&format!("{head}\ntrial.client = '{library}'\n{lines}"))?;
+    Ok(scenario.producers.remove(0).config)
 }
 
 fn producer(library: &str, lines: &str) -> ProducerConfig {
@@ -39,9 +37,8 @@ fn producer(library: &str, lines: &str) -> ProducerConfig {
 
 fn try_workers(keys: &str, library: &str, lines: &str) -> Result<WorkerGroup, String> {
     let head = format!("[[workers]]\nname = 'w'\ntopics = ['orders']\n{keys}\n[workers.consumer]");
-    Ok(read(&format!("{head}\ntrial.client = '{library}'\n{lines}"))?
-        .workers
-        .remove(0))
+    let mut scenario = read(&format!("{head}\ntrial.client = '{library}'\n{lines}"))?;
+    Ok(scenario.workers.remove(0))
 }
 
 fn workers(keys: &str, library: &str, lines: &str) -> WorkerGroup {
@@ -75,14 +72,13 @@ fn a_switch_for_auto_commits_loads_if_it_agrees_with_commit() {
     }
 }
 
-fn native_change<T: KafkaSettings + Default>(old: &T, target: &T) -> Option<String> {
-    let settings = change(old, target)?.settings.into_iter();
-    Some(
-        settings
-            .map(|(name, value)| format!("{name}={value}"))
-            .collect::<Vec<_>>()
-            .join(" "),
-    )
+/// The native settings that apply `edit` to the library's default producer.
+fn native_change(library: &str, edit: impl Fn(&mut ProducerConfig)) -> Option<String> {
+    let old = producer(library, "");
+    let mut target = old.clone();
+    edit(&mut target);
+    let settings = change(&old, &target)?.settings.into_iter();
+    Some(Vec::from_iter(settings.map(|(name, value)| format!("{name}={value}"))).join(" "))
 }
 
 #[test]
@@ -338,53 +334,30 @@ fn what_a_library_refuses_is_an_error() {
 
 #[test]
 fn a_change_is_spelled_in_the_librarys_names_or_refused() {
-    let faster = |library| {
-        let old = producer(library, "");
-        native_change(
-            &old,
-            &ProducerConfig {
-                request_timeout_ms: 12_000,
-                ..old.clone()
-            },
-        )
-    };
+    let faster = |library| native_change(library, |config| config.request_timeout_ms = 12_000);
     assert_eq!(faster("java").unwrap(), "request.timeout.ms=12000");
     assert_eq!(faster("librdkafka").unwrap(), "socket.timeout.ms=12000");
     assert_eq!(faster("sarama").unwrap(), "Net.ReadTimeout=\"12s\"");
     assert_eq!(faster("franz-go").unwrap(), "RequestTimeoutOverhead=\"2s\"");
 
     let idempotent = |library| {
-        let old = producer(library, "");
-        native_change(
-            &old,
-            &ProducerConfig {
-                enable_idempotence: true,
-                acks: AcksSetting::All,
-                ..old.clone()
-            },
-        )
+        native_change(library, |config| {
+            config.enable_idempotence = true;
+            config.acks = AcksSetting::All;
+        })
     };
     assert_eq!(idempotent("librdkafka").unwrap(), "enable.idempotence=true");
     assert_eq!(idempotent("aiokafka").unwrap(), "enable_idempotence=true");
     assert_eq!(idempotent("sarama"), None, "it needs Net.MaxOpenRequests=1 as well");
     assert_eq!(idempotent("kafka-go"), None);
 
-    let old = producer("kafka-go", "");
-    let by_key = ProducerConfig {
-        partitioner_ignore_keys: false,
-        ..old.clone()
-    };
-    assert_eq!(native_change(&old, &by_key).unwrap(), "Balancer=\"Hash\"");
+    let by_key = native_change("kafka-go", |config| config.partitioner_ignore_keys = false);
+    assert_eq!(by_key.unwrap(), "Balancer=\"Hash\"");
 
     let old = consumer("kafkajs", "");
-    let shorter = change(
-        &old,
-        &ConsumerConfig {
-            session_timeout_ms: 9_000,
-            ..old.clone()
-        },
-    )
-    .unwrap();
+    let mut target = old.clone();
+    target.session_timeout_ms = 9_000;
+    let shorter = change(&old, &target).unwrap();
     assert_eq!(shorter.config.max_poll_interval_ms, 9_000, "the library derives it");
 }
 
