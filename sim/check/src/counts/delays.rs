@@ -16,7 +16,6 @@ pub use crate::contract::Objective;
 /// A record that waits no longer than this is on time, whatever the usual delay is.
 pub const GRACE: Duration = Duration::from_secs(1);
 
-/// The outcome of a record.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum RecordOutcome {
     /// Acknowledged, and no group has to process it.

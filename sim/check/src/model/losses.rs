@@ -7,7 +7,7 @@ use broker_core::types::{LeaderEpoch, Offset};
 use sim_events::history::{At, SimTime};
 
 use super::groups::offsets::OffsetCommit;
-use super::{Batch, Harm, Model, count_below};
+use super::{Batch, Harm, Model, has_offset_in_epoch};
 use crate::verdict::Classification;
 
 /// Consecutive batches of a log that were lost for the same reason.
@@ -28,8 +28,7 @@ impl Lost {
     }
 
     fn has(&self, offset: Offset, epoch: LeaderEpoch) -> bool {
-        let batch = self.batches.get(count_below(&self.batches, offset));
-        batch.is_some_and(|batch| batch.base <= offset && batch.epoch == epoch)
+        has_offset_in_epoch(&self.batches, offset, epoch)
     }
 }
 

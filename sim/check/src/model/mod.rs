@@ -86,7 +86,9 @@ use reads::Reads;
 pub(crate) use records::uids_of;
 pub(crate) use recovery::Recovered;
 pub(crate) use replica::*;
-pub(crate) use replica_log::{Batch, RecoveredBatch, ReplicaLog, bytes, chain, count_below, originals, span};
+pub(crate) use replica_log::{
+    Batch, RecoveredBatch, ReplicaLog, bytes, chain, count_below, has_offset_in_epoch, originals, span,
+};
 pub(crate) use replica_set::ReplicaSet;
 use sends::Sends;
 use share::Shares;

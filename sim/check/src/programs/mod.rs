@@ -19,28 +19,28 @@ mod standstill;
 use reports::checked::Counts;
 use sim_events::history::Printed;
 
-pub use crate::model::disturbances::{Cause, Disturbance, slack};
-pub use crate::model::external::routine::{GRACE_PERIOD, RoutineErrors};
-pub use crate::model::external::wording::Wording;
-pub use crate::model::external::{
-    AppendedRecord, Assignment, Call, Calls, Claim, Claims, Cursor, Delivery, DiskDamage, Ending, Handling, Incident,
-    ListedRequest, Operation, PipelineState, Progress, Reads, Records, RequestPeriod, Reset, Row, Shortfall,
+pub(crate) use crate::model::disturbances::{Cause, Disturbance, slack};
+pub(crate) use crate::model::external::routine::{GRACE_PERIOD, RoutineErrors};
+pub(crate) use crate::model::external::wording::Wording;
+pub(crate) use crate::model::external::{
+    AppendedRecord, Call, Delivery, Ending, Handling, Incident, ListedRequest, Operation, PipelineState, Progress,
+    Records, RequestPeriod, Row, Shortfall,
 };
-pub use crate::model::observations::{Deviation, FailedStep, Observations};
-pub use crate::model::share::Ending as ShareEnding;
-pub use crate::model::witness::{Evidence, Line, PendingWitness, Subject};
-pub use crate::outputs::{Matched, Obligation, OutputOutcome, Service};
-pub use crate::readers::ids::{Id, field_id, id_with, is_text, json_of};
-pub use crate::readers::matcher::{MIN_RELIABLE_LEN, accepts};
-pub use crate::verdict::Classification;
+pub(crate) use crate::model::observations::{Deviation, FailedStep, Observations};
+pub(crate) use crate::model::share::Ending as ShareEnding;
+pub(crate) use crate::model::witness::{Evidence, Line, PendingWitness, Subject};
+pub(crate) use crate::outputs::{Matched, Obligation, OutputOutcome, Service};
+pub(crate) use crate::readers::ids::{Id, field_id, id_with, is_text, json_of};
+pub(crate) use crate::readers::matcher::{MIN_RELIABLE_LEN, accepts};
+pub(crate) use crate::verdict::Classification;
 use crate::verdict::Findings;
 pub use explained::{Distinct, Sequence, Step, StepKind};
-pub use observed::{Log, Observed, Sent, Share, Stored};
-pub use reporter::Reporter;
+pub(crate) use observed::{Log, Observed, Share};
+pub(crate) use reporter::Reporter;
 
 /// The result of comparing the pipelines' inputs and outputs.
 #[derive(Default)]
-pub struct Comparison {
+pub(crate) struct Comparison {
     /// The counts of each pipeline, in order.
     pub counts: Vec<Counts>,
     /// Messages about what could not be checked.
@@ -52,7 +52,7 @@ pub struct Comparison {
 }
 
 /// The findings that the rules have reported, and the programs' output.
-pub struct Reported<'a> {
+pub(crate) struct Reported<'a> {
     pub findings: &'a mut Findings,
     pub observations: &'a Observations,
     pub pending_witnesses: &'a [PendingWitness],

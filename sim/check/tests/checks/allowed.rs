@@ -4,7 +4,7 @@
 use sim_events::checks::{Check, Clause};
 
 use super::script::{Contract, PLAIN, judge};
-use super::{BEGIN, Case, MIN_ISR_ONE, NON_IDEMPOTENT, UNCLEAN, check_cases};
+use super::{BEGIN, Case, MIN_ISR_ONE, NON_IDEMPOTENT, UNCLEAN, case, check_cases, check_rows, plain};
 
 /// Broker 1 acks `b` alone and is replaced by broker 2.
 pub(super) const LEADER_CHANGE: &str = "
@@ -66,312 +66,239 @@ pub(super) const OUTSIDE: &str = "
     1 cuts 1";
 
 const CASES: &[Case<'_>] = &[
-    Case {
-        name: "acks=0",
-        contract: PLAIN,
-        script: "
-            send a
-            ok acks=0 a@?",
-        finds: "(lost-write)",
-    },
-    Case {
-        name: "acks=1 and a leader change",
-        contract: PLAIN,
-        script: LEADER_CHANGE,
-        finds: "(lost-write)",
-    },
-    Case {
-        name: "acks=1 by a leader that was deposed already",
-        contract: PLAIN,
-        script: "
-            send a
-            elect 2 isr 2,3
-            2 leads
-            3 follows
-            1 appends a
-            1 answers 1 0-0
-            ok acks=1 a@0
-            1 follows
-            1 cuts 0",
-        finds: "(lost-write)",
-    },
-    Case {
-        name: "acks=1 answered in the leader's next epoch",
-        contract: PLAIN,
-        script: "
-            send a
-            1 appends a
-            elect 1 isr 1,2 replicas 1,2
-            1 leads
-            1 answers 1 0-0
-            ok acks=1 a@0
-            kill 1
-            elect 2 isr 2
-            2 leads",
-        finds: "(lost-write)",
-    },
-    Case {
-        name: "the same loss with acks=all",
-        contract: PLAIN,
-        script: "
-            send a
-            1 appends a
-            elect 1 isr 1,2 replicas 1,2
-            1 leads
-            ok a@0
-            kill 1
-            elect 2 isr 2
-            2 leads",
-        finds: "lost-write",
-    },
-    Case {
-        name: "acks=1 and another record at the offset",
-        contract: PLAIN,
-        script: "
-            send a b
-            1 appends a
-            1 answers 1 0-0
-            ok acks=1 a@0
-            kill 1
-            elect 2 isr 2,3
-            2 leads
-            3 follows
-            commit b
-            ok b@0
-            poll b@0",
-        finds: "(lost-write) (inconsistent-offset) (false-ack-offset)",
-    },
-    Case {
-        name: "acks=1 and a power loss of the leader, which leads again",
-        contract: MIN_ISR_ONE,
-        script: "
-            send a b
-            1 appends a
-            1 answers 1 0-0
-            ok acks=1 a@0
-            power 1
-            start 1
-            1 recovers 0
-            1 leads",
-        finds: "(lost-write)",
-    },
-    Case {
-        name: "acks=1 when the trial is cut off",
-        contract: PLAIN,
-        script: "
-            send a
-            1 appends a
-            1 answers 1 0-0
-            ok acks=1 a@0
-            cut off",
-        finds: "(lost-write?)",
-    },
-    Case {
-        name: "every in-sync replica got a new disk, though all was flushed",
-        contract: PLAIN,
-        script: "
-            send a b
-            commit a
-            ok a@0
-            poll a@0
-            1 flushes
-            2 flushes
-            3 flushes
-            wipe 1 2 3
-            start 1 2 3
-            elect 1 isr 1
-            1 leads
-            2 follows
-            3 follows
-            isr 1,2,3
-            1 adopts 1,2,3
-            commit b
-            ok b@0
-            reset 1 0 cut
-            poll b@0",
-        finds: "(lost-write) (inconsistent-offset) (R3)",
-    },
-    Case {
-        name: "the only replica in sync got a new disk, and leads again",
-        contract: MIN_ISR_ONE,
-        script: "
-            send a b
-            commit a
-            ok a@0
-            kill 2 3
-            isr 1
-            1 adopts 1
-            commit b
-            ok b@1
-            poll a@0 b@1
-            wipe 1
-            start 1
-            elect 1 isr 1
-            1 leads",
-        finds: "(lost-write) (R3)",
-    },
-    Case {
-        name: "the only replica in sync was damaged",
-        contract: PLAIN,
-        script: "
-            send a b
-            commit a
-            commit b
-            ok a@0 b@1
-            poll a@0 b@1
-            isr 1
-            1 adopts 1
-            damage 1 1
-            kill 1
-            start 1
-            1 recovers 1
-            elect 1 isr 1
-            1 leads",
-        finds: "(lost-write) (R3)",
-    },
-    Case {
-        name: "every in-sync replica lost it",
-        contract: PLAIN,
-        script: CORRELATED,
-        finds: "(lost-write) (inconsistent-offset) (R3)",
-    },
-    Case {
-        name: "every in-sync replica lost it, min.insync.replicas=1",
-        contract: MIN_ISR_ONE,
-        script: CORRELATED,
-        finds: "(lost-write) (inconsistent-offset) (R3)",
-    },
-    Case {
-        name: "a loss takes what the leader knew of its producer, and what was in flight comes in another order",
-        contract: PLAIN,
-        script: "
-            send a b c d
-            commit a
-            commit b
-            ok a@0 b@1
-            power 1 2 3
-            start 1 2 3
-            1 recovers 1
-            2 recovers 1
-            3 recovers 1
-            elect 1 isr 1
-            1 leads
-            2 follows
-            3 follows
-            isr 1,2,3
-            1 adopts 1,2,3
-            commit d
-            commit c
-            ok d@1 c@2",
-        finds: "(lost-write) (inconsistent-offset) (nonmonotonic-send) (R3)",
-    },
-    Case {
-        name: "the last replica standing",
-        contract: MIN_ISR_ONE,
-        script: "
-            send a b
-            commit a
-            isr 1
-            1 adopts 1
-            kill 2 3
-            commit b
-            ok a@0 b@1
-            power 1
-            start 1
-            1 recovers 1
-            elect 1 isr 1
-            1 leads
-            start 2
-            2 recovers
-            2 follows
-            2 fetches
-            2 hw 1
-            isr 1,2
-            1 adopts 1,2",
-        finds: "(lost-write) (R3)",
-    },
-    Case {
-        name: "min.insync.replicas=2 and two power losses",
-        contract: PLAIN,
-        script: "
-            send a b
-            commit a
-            commit b
-            ok a@0 b@1
-            power 1 2
-            start 1 2
-            1 recovers 1
-            2 recovers 1
-            elect 1 isr 1,2,3
-            1 leads
-            2 follows
-            3 follows
-            3 cuts 1",
-        finds: "(lost-write) (R3)",
-    },
-    Case {
-        name: "an election outside the ISR, while the old leader goes on committing",
-        contract: UNCLEAN,
-        script: OUTSIDE,
-        finds: "(lost-write) (R3)",
-    },
-    Case {
-        name: "a record twice without idempotence",
-        contract: NON_IDEMPOTENT,
-        script: "
-            send a b
-            commit a
-            commit b
-            commit a
-            ok a@0 b@1",
-        finds: "(duplicate)",
-    },
-    Case {
-        name: "another order without idempotence",
-        contract: NON_IDEMPOTENT,
-        script: "
-            send a b
-            commit b
-            commit a
-            ok b@0 a@1",
-        finds: "(nonmonotonic-send)",
-    },
-    Case {
-        name: "a late attempt without idempotence",
-        contract: Contract {
+    plain(
+        "acks=0",
+        "send a
+         ok acks=0 a@?",
+        "(lost-write)",
+    ),
+    plain("acks=1 and a leader change", LEADER_CHANGE, "(lost-write)"),
+    plain(
+        "acks=1 by a leader that was deposed already",
+        "send a
+         2 wins isr 2,3 followers 3
+         1 appends a
+         1 answers 1 0-0
+         ok acks=1 a@0
+         1 follows
+         1 cuts 0",
+        "(lost-write)",
+    ),
+    plain(
+        "acks=1 answered in the leader's next epoch",
+        "send a
+         1 appends a
+         1 wins isr 1,2 replicas 1,2
+         1 answers 1 0-0
+         ok acks=1 a@0
+         kill 1
+         2 wins isr 2",
+        "(lost-write)",
+    ),
+    plain(
+        "the same loss with acks=all",
+        "send a
+         1 appends a
+         1 wins isr 1,2 replicas 1,2
+         ok a@0
+         kill 1
+         2 wins isr 2",
+        "lost-write",
+    ),
+    plain(
+        "acks=1 and another record at the offset",
+        "send a b
+         1 appends a
+         1 answers 1 0-0
+         ok acks=1 a@0
+         kill 1
+         2 wins isr 2,3 followers 3
+         commit b
+         ok b@0
+         poll b@0",
+        "(lost-write) (inconsistent-offset) (false-ack-offset)",
+    ),
+    case(
+        "acks=1 and a power loss of the leader, which leads again",
+        MIN_ISR_ONE,
+        "send a b
+         1 appends a
+         1 answers 1 0-0
+         ok acks=1 a@0
+         restart power 1
+         1 recovers 0
+         1 leads",
+        "(lost-write)",
+    ),
+    plain(
+        "acks=1 when the trial is cut off",
+        "send a
+         1 appends a
+         1 answers 1 0-0
+         ok acks=1 a@0
+         cut off",
+        "(lost-write?)",
+    ),
+    plain(
+        "every in-sync replica got a new disk, though all was flushed",
+        "send a b
+         commit a
+         ok a@0
+         poll a@0
+         1,2,3 flushes
+         restart wipe 1 2 3
+         1 wins isr 1 followers 2,3
+         1 sets 1,2,3
+         commit b
+         ok b@0
+         reset 1 0 cut
+         poll b@0",
+        "(lost-write) (inconsistent-offset) (R3)",
+    ),
+    case(
+        "the only replica in sync got a new disk, and leads again",
+        MIN_ISR_ONE,
+        "send a b
+         commit a
+         ok a@0
+         kill 2 3
+         1 sets 1
+         commit b
+         ok b@1
+         poll a@0 b@1
+         restart wipe 1
+         1 wins isr 1",
+        "(lost-write) (R3)",
+    ),
+    plain(
+        "the only replica in sync was damaged",
+        "send a b
+         commit a
+         commit b
+         ok a@0 b@1
+         poll a@0 b@1
+         1 sets 1
+         damage 1 1
+         restart kill 1
+         1 recovers 1
+         1 wins isr 1",
+        "(lost-write) (R3)",
+    ),
+    plain(
+        "every in-sync replica lost it",
+        CORRELATED,
+        "(lost-write) (inconsistent-offset) (R3)",
+    ),
+    case(
+        "every in-sync replica lost it, min.insync.replicas=1",
+        MIN_ISR_ONE,
+        CORRELATED,
+        "(lost-write) (inconsistent-offset) (R3)",
+    ),
+    plain(
+        "a loss takes what the leader knew of its producer, and what was in flight comes in another order",
+        "send a b c d
+         commit a
+         commit b
+         ok a@0 b@1
+         restart power 1 2 3
+         1,2,3 recovers 1
+         1 wins isr 1 followers 2,3
+         1 sets 1,2,3
+         commit d
+         commit c
+         ok d@1 c@2",
+        "(lost-write) (inconsistent-offset) (nonmonotonic-send) (R3)",
+    ),
+    case(
+        "the last replica standing",
+        MIN_ISR_ONE,
+        "send a b
+         commit a
+         1 sets 1
+         kill 2 3
+         commit b
+         ok a@0 b@1
+         restart power 1
+         1 recovers 1
+         1 wins isr 1
+         start 2
+         2 recovers
+         2 follows
+         2 fetches
+         2 hw 1
+         1 sets 1,2",
+        "(lost-write) (R3)",
+    ),
+    plain(
+        "min.insync.replicas=2 and two power losses",
+        "send a b
+         commit a
+         commit b
+         ok a@0 b@1
+         restart power 1 2
+         1,2 recovers 1
+         1 wins isr 1,2,3 followers 2,3
+         3 cuts 1",
+        "(lost-write) (R3)",
+    ),
+    case(
+        "an election outside the ISR, while the old leader goes on committing",
+        UNCLEAN,
+        OUTSIDE,
+        "(lost-write) (R3)",
+    ),
+    case(
+        "a record twice without idempotence",
+        NON_IDEMPOTENT,
+        "send a b
+         commit a
+         commit b
+         commit a
+         ok a@0 b@1",
+        "(duplicate)",
+    ),
+    case(
+        "another order without idempotence",
+        NON_IDEMPOTENT,
+        "send a b
+         commit b
+         commit a
+         ok b@0 a@1",
+        "(nonmonotonic-send)",
+    ),
+    case(
+        "a late attempt without idempotence",
+        Contract {
             in_flight: 1,
             ..NON_IDEMPOTENT
         },
-        script: "
-            send a b
-            unknown a
-            commit b
-            commit a
-            ok b@0",
-        finds: "(nonmonotonic-send)",
-    },
-    Case {
-        name: "a late attempt that nobody waited for",
-        contract: Contract {
+        "send a b
+         unknown a
+         commit b
+         commit a
+         ok b@0",
+        "(nonmonotonic-send)",
+    ),
+    case(
+        "a late attempt that nobody waited for",
+        Contract {
             in_flight: 1,
             ..NON_IDEMPOTENT
         },
-        script: "
-            send a b
-            ok acks=0 a@?
-            commit b
-            commit a
-            ok acks=0 b@?",
-        finds: "(nonmonotonic-send)",
-    },
-    Case {
-        name: "progress when the trial is cut off",
-        contract: PLAIN,
-        script: "
-            heal
-            cut off",
-        finds: "(L1?)",
-    },
+        "send a b
+         ok acks=0 a@?
+         commit b
+         commit a
+         ok acks=0 b@?",
+        "(nonmonotonic-send)",
+    ),
+    plain(
+        "progress when the trial is cut off",
+        "heal
+         cut off",
+        "(L1?)",
+    ),
 ];
 
 /// Only `acks=1` allows an acknowledged record to be lost before it is committed, whether by the deletion of its topic
@@ -385,18 +312,8 @@ fn a_deletion_takes_what_was_not_committed() {
         ok acks=1 a@0
         delete";
     check_cases(&[
-        Case {
-            name: "acks=1",
-            contract: PLAIN,
-            script: DELETED,
-            finds: "(lost-write)",
-        },
-        Case {
-            name: "acks=all",
-            contract: PLAIN,
-            script: &DELETED.replace("acks=1", "acks=all"),
-            finds: "lost-write",
-        },
+        plain("acks=1", DELETED, "(lost-write)"),
+        plain("acks=all", &DELETED.replace("acks=1", "acks=all"), "lost-write"),
     ]);
 }
 
@@ -455,10 +372,5 @@ fn a_power_loss_excuses_only_what_it_explains() {
             "(lost-write) (inconsistent-offset) unexplained-reset (R3)",
         ),
     ];
-    check_cases(&cases.map(|(name, contract, script, finds)| Case {
-        name,
-        contract,
-        script,
-        finds,
-    }));
+    check_rows(&cases, str::to_owned);
 }

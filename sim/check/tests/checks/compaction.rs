@@ -3,7 +3,7 @@
 use broker_core::config::CleanupPolicy;
 
 use super::script::{Contract, PLAIN};
-use super::{Case, check_cases};
+use super::{case, check_cases, check_rows};
 
 const COMPACTED: Contract = Contract {
     cleanup: CleanupPolicy::Compact,
@@ -19,8 +19,7 @@ const FOUR: &str = "
     commit b
     commit c-
     ok a@0 A@1 b@2 c-@3
-    1 rolls
-    2 rolls";
+    1,2 rolls";
 
 /// The name, the script that follows [`FOUR`], and the expected findings.
 type Row = (&'static str, &'static str, &'static str);
@@ -96,15 +95,9 @@ pub const BROKEN: &[Row] = &[
 
 #[test]
 fn compaction_leaves_the_latest_of_each_key() {
-    let rows: Vec<&Row> = GOOD.iter().chain(BROKEN).collect();
-    let scripts: Vec<String> = rows.iter().map(|(_, then, _)| format!("{FOUR}\n{then}")).collect();
-    let cases = rows.iter().zip(&scripts).map(|((name, _, finds), script)| Case {
-        name,
-        contract: COMPACTED,
-        script,
-        finds,
-    });
-    check_cases(&cases.collect::<Vec<_>>());
+    let rows = [GOOD, BROKEN].concat().into_iter();
+    let rows = rows.map(|(name, then, finds)| (name, COMPACTED, then, finds));
+    check_rows(&Vec::from_iter(rows), |then| format!("{FOUR}\n{then}"));
 }
 
 /// `min.compaction.lag.ms` keeps every record for a while.
@@ -115,11 +108,11 @@ fn records_stay_for_the_compaction_lag() {
         ..COMPACTED
     };
     for (wait, finds) in [(30, "C2"), (90, "")] {
-        check_cases(&[Case {
-            name: "an older value goes",
+        check_cases(&[case(
+            "an older value goes",
             contract,
-            script: &format!("now\n{FOUR}\nwait {wait}\n1 cleans 4 1,2,3\npoll A@1 b@2 c-@3"),
+            &format!("now\n{FOUR}\nwait {wait}\n1 cleans 4 1,2,3\npoll A@1 b@2 c-@3"),
             finds,
-        }]);
+        )]);
     }
 }

@@ -102,9 +102,8 @@ impl Interpreter {
 
     /// Every node applies a new config of `orders`, in which the other keys have their defaults.
     fn configure(&mut self, key: &str, value: &str) {
-        self.metadata += 1;
         let mut event = trace::TopicConfigured {
-            offset: Offset(self.metadata),
+            offset: self.next_metadata(),
             topic: ORDERS.topic,
             config: Box::default(),
             min_isr_override: None,
@@ -153,21 +152,18 @@ impl Interpreter {
             "tick" => self.steps.push(Step::Tick),
             "instantly" => self.steps.push(Step::SameStep),
             "producer" => self.producer = (ProducerId(number(rest[0])), ProducerEpoch(number(rest[1]) as i16)),
-            "recreate" => {
-                self.metadata += 1;
-                let created = trace::TopicCreated {
-                    offset: Offset(self.metadata),
-                    name: "orders".into(),
-                    topic: super::interpreter_groups::partition("n").topic,
-                    config: Box::default(),
-                };
-                self.event(NodeId(9), Event::TopicCreated(created));
-            }
+            "recreate" => self.create("orders", super::interpreter_groups::partition("n").topic),
             "delete" => self.delete(),
             "configure" => self.configure(rest[0], rest[1]),
             "send" => rest.iter().for_each(|name| self.send(name)),
             "commit" => self.commit(rest),
             "ok" => self.ok(rest),
+            "store" => {
+                let names = Vec::from_iter(rest.iter().map(|item| item.split_once('@').expect("`a@0`").0));
+                names.iter().for_each(|name| self.send(name));
+                self.commit(&names);
+                self.ok(rest);
+            }
             "fail" => rest.iter().for_each(|name| {
                 let (uid, partition, error) = (uid(name), None, ErrorCode::MessageTooLarge);
                 self.entry(PRODUCER, What::SendFailed(SendFailed { uid, partition, error }));
@@ -185,6 +181,10 @@ impl Interpreter {
             "power" => self.environment(rest, Environment::PowerLost { lost_bytes: 100 }),
             "damage" | "fill" | "wipe" => self.disk(first, rest),
             "start" => self.environment(rest, Environment::Started),
+            "restart" => {
+                self.line(&rest.join(" "));
+                self.environment(&rest[1..], Environment::Started);
+            }
             "end" => self.environment(rest, Environment::Ended),
             "unsettled" | "cut" | "left" => {}
             "forget" => self.forgets = true,
@@ -223,9 +223,8 @@ impl Interpreter {
                 self.event(PRODUCER, Event::BatchCompleted(ended));
             }
             "fence" | "unfence" => {
-                self.metadata += 1;
                 let changed = trace::BrokerChanged {
-                    offset: Offset(self.metadata),
+                    offset: self.next_metadata(),
                     broker: node(rest[0]),
                     broker_epoch: BrokerEpoch(option(rest, "epoch").map_or(1, number)),
                     fenced: *first == "fence",
@@ -250,6 +249,22 @@ impl Interpreter {
             "meta" => self.metadata(node(rest[0]), rest[1], &rest[2..]),
             "keep" => self.keep(rest[0], rest[1]),
             "group" | "member" | "remove" | "expire" | "drop" | "w1" | "w2" | "v1" => self.group(first, rest),
+            brokers if brokers.contains(',') => {
+                for broker in brokers.split(',') {
+                    self.line(&format!("{broker} {}", rest.join(" ")));
+                }
+            }
+            broker if rest[0] == "wins" => {
+                self.elect(&[&[broker], &rest[1..]].concat());
+                self.broker(node(broker), "leads", &[]);
+                for follower in option(rest, "followers").map_or_else(Vec::new, nodes) {
+                    self.broker(follower, "follows", &[]);
+                }
+            }
+            broker if rest[0] == "sets" => {
+                self.line(&format!("isr {}", rest[1]));
+                self.broker(node(broker), "adopts", &rest[1..]);
+            }
             broker if rest[0] == "defers" => self.event(node(broker), Event::Branch(trace::Branch::DeletionPutOff)),
             broker if rest[0] == "regains" => self.regain(node(broker), &rest[1..]),
             broker if matches!(rest[0], "coordinates" | "loads" | "loaded" | "unloads") => {
@@ -263,6 +278,16 @@ impl Interpreter {
     }
 
     // ---- the controller
+
+    pub(super) fn create(&mut self, name: &str, topic: TopicId) {
+        let created = trace::TopicCreated {
+            offset: self.next_metadata(),
+            name: name.into(),
+            topic,
+            config: Box::default(),
+        };
+        self.event(NodeId(9), Event::TopicCreated(created));
+    }
 
     fn elect(&mut self, words: &[&str]) {
         self.leader = (words[0] != "-").then(|| node(words[0]));
@@ -342,22 +367,24 @@ impl Interpreter {
                 self.parts.insert(node, (leader_epoch, false));
                 let (leader, log_end_offset) = (self.leader, self.end(node));
                 let log = self.log_state(node, partition, None);
-                self.event(
-                    node,
-                    Event::BecameFollower(trace::BecameFollower {
-                        partition,
-                        leader,
-                        leader_epoch,
-                        log_end_offset,
-                        high_watermark,
-                        log,
-                    }),
-                );
+                let event = trace::BecameFollower {
+                    partition,
+                    leader,
+                    leader_epoch,
+                    log_end_offset,
+                    high_watermark,
+                    log,
+                };
+                self.event(node, Event::BecameFollower(event));
             }
-            "appends" => {
+            "appends" | "writes" => {
                 let names: Vec<&str> = words.iter().copied().take_while(|word| *word != "epoch").collect();
                 let batch = self.batch(node, &names, epoch);
-                self.append(node, ORDERS, ReplicaRole::Leader, batch);
+                let role = match action {
+                    "appends" => ReplicaRole::Leader,
+                    _ => ReplicaRole::Follower,
+                };
+                self.append(node, ORDERS, role, batch);
             }
             "garbles" => {
                 // Make the header count one record more than the batch has.
@@ -369,27 +396,20 @@ impl Interpreter {
                 let batch = RecordBatch::parse(&bytes.into()).expect("a batch with a gap");
                 self.append(node, ORDERS, ReplicaRole::Leader, batch);
             }
-            "writes" => {
-                let names: Vec<&str> = words.iter().copied().take_while(|word| *word != "epoch").collect();
-                let batch = self.batch(node, &names, epoch);
-                self.append(node, ORDERS, ReplicaRole::Follower, batch);
-            }
             "learns" => {
                 let broker_epoch = Some(BrokerEpoch(option(words, "as").map_or(1, number)));
                 let (follower, fetch_offset) = (self::node(words[0]), offset(words[1]));
-                self.event(
-                    node,
-                    Event::FollowerFetched(trace::FollowerFetched {
-                        partition,
-                        follower,
-                        broker_epoch,
-                        leader_epoch: epoch,
-                        fetched_in: option(words, "in")
-                            .map(|epoch| LeaderEpoch(number(epoch) as i32))
-                            .or(Some(epoch)),
-                        fetch_offset,
-                    }),
-                );
+                let event = trace::FollowerFetched {
+                    partition,
+                    follower,
+                    broker_epoch,
+                    leader_epoch: epoch,
+                    fetched_in: option(words, "in")
+                        .map(|epoch| LeaderEpoch(number(epoch) as i32))
+                        .or(Some(epoch)),
+                    fetch_offset,
+                };
+                self.event(node, Event::FollowerFetched(event));
             }
             "copies" => {
                 let from = words
@@ -418,15 +438,13 @@ impl Interpreter {
                 let cut = log.split_off(log.partition_point(|batch| batch.next_offset() <= to));
                 self.cut.insert(node, cut);
                 self.high_watermarks.insert(node, high_watermark.min(to));
-                self.event(
-                    node,
-                    Event::Truncated(trace::Truncated {
-                        partition,
-                        to,
-                        leader_epoch: epoch,
-                        cause,
-                    }),
-                );
+                let event = trace::Truncated {
+                    partition,
+                    to,
+                    leader_epoch: epoch,
+                    cause,
+                };
+                self.event(node, Event::Truncated(event));
             }
             "flushes" => {
                 let end = words.first().map_or_else(|| self.end(node), |end| offset(end));
@@ -499,37 +517,31 @@ impl Interpreter {
                 let mut maximal_isr = self.isr.clone();
                 maximal_isr.extend(isr.iter().filter(|member| !self.isr.contains(member)));
                 let partition_epoch = PartitionEpoch(self.partition_epoch);
-                self.event(
-                    node,
-                    Event::IsrProposed(trace::IsrProposed {
-                        partition,
-                        leader_epoch: epoch,
-                        partition_epoch,
-                        isr,
-                        maximal_isr,
-                    }),
-                );
+                let event = trace::IsrProposed {
+                    partition,
+                    leader_epoch: epoch,
+                    partition_epoch,
+                    isr,
+                    maximal_isr,
+                };
+                self.event(node, Event::IsrProposed(event));
             }
             "adopts" => {
                 let (isr, partition_epoch) = (nodes(words[0]), PartitionEpoch(self.partition_epoch));
-                self.event(
-                    node,
-                    Event::IsrChanged(trace::IsrChanged {
-                        partition,
-                        leader_epoch: epoch,
-                        partition_epoch,
-                        isr,
-                    }),
-                );
+                let event = trace::IsrChanged {
+                    partition,
+                    leader_epoch: epoch,
+                    partition_epoch,
+                    isr,
+                };
+                self.event(node, Event::IsrChanged(event));
             }
             "withdraws" => {
-                self.event(
-                    node,
-                    Event::IsrProposalRejected(trace::IsrProposalRejected {
-                        partition,
-                        error: ErrorCode::IneligibleReplica,
-                    }),
-                );
+                let event = trace::IsrProposalRejected {
+                    partition,
+                    error: ErrorCode::IneligibleReplica,
+                };
+                self.event(node, Event::IsrProposalRejected(event));
             }
             other => panic!("no broker {other}"),
         }
@@ -582,10 +594,7 @@ impl Interpreter {
     }
 
     pub(super) fn copy(&mut self, node: NodeId, from: NodeId, partition: TopicPartition) {
-        let have = self
-            .log(node, partition)
-            .last()
-            .map_or(Offset::ZERO, RecordBatch::next_offset);
+        let have = self.end_of(node, partition);
         for batch in self.log(from, partition).clone() {
             if batch.base_offset() >= have {
                 self.append(node, partition, ReplicaRole::Follower, batch);
@@ -619,16 +628,14 @@ impl Interpreter {
 
     fn move_high_watermark(&mut self, node: NodeId, role: ReplicaRole, leader_epoch: LeaderEpoch, to: Offset) {
         let from = self.high_watermarks.insert(node, to).unwrap_or_default();
-        self.event(
-            node,
-            Event::HighWatermarkChanged(trace::HighWatermarkChanged {
-                partition: ORDERS,
-                role,
-                leader_epoch,
-                from,
-                to,
-            }),
-        );
+        let event = trace::HighWatermarkChanged {
+            partition: ORDERS,
+            role,
+            leader_epoch,
+            from,
+            to,
+        };
+        self.event(node, Event::HighWatermarkChanged(event));
     }
 
     pub(super) fn recover(&mut self, node: NodeId, partition: TopicPartition, words: &[&str]) {
@@ -762,9 +769,18 @@ impl Interpreter {
     }
 
     pub(super) fn end(&mut self, node: NodeId) -> Offset {
-        self.log(node, ORDERS)
-            .last()
-            .map_or(Offset::ZERO, RecordBatch::next_offset)
+        self.end_of(node, ORDERS)
+    }
+
+    pub(super) fn end_of(&mut self, node: NodeId, partition: TopicPartition) -> Offset {
+        let log = self.log(node, partition);
+        log.last().map_or(Offset::ZERO, RecordBatch::next_offset)
+    }
+
+    /// The offset of the next metadata record.
+    pub(super) fn next_metadata(&mut self) -> Offset {
+        self.metadata += 1;
+        Offset(self.metadata)
     }
 
     fn high_watermark(&self, node: NodeId) -> Offset {

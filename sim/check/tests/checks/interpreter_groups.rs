@@ -1,6 +1,6 @@
 //! The lines of a [`script`](super::script) about groups.
 
-use broker_core::protocol::{Acks, BatchBuilder, Compacted, ErrorCode, RecordBatch};
+use broker_core::protocol::{Acks, BatchBuilder, Compacted, ErrorCode};
 use broker_core::trace::{self, Event, GroupState, RemovalCause, ReplicaRole, ResetCause, TruncationCause};
 use broker_core::types::{
     GroupEpoch, GroupId, LeaderEpoch, MemberId, NodeId, Offset, PartitionEpoch, PartitionIndex, Timestamp, TopicId,
@@ -66,14 +66,17 @@ impl Interpreter {
     /// Interprets a line about the leader of the offsets topic.
     pub fn coordinator(&mut self, node: NodeId, action: &str, words: &[&str]) {
         match action {
-            "coordinates" => {
+            "coordinates" | "loads" => {
                 self.lead_offsets(node, words);
-                self.loading(node);
-                self.loaded(node, None);
-            }
-            "loads" => {
-                self.lead_offsets(node, words);
-                self.loading(node);
+                let (partition, leader_epoch) = (OFFSETS, self.coordinator.1);
+                let loading = trace::CoordinatorLoading {
+                    partition,
+                    leader_epoch,
+                };
+                self.event(node, Event::CoordinatorLoading(loading));
+                if action == "coordinates" {
+                    self.loaded(node, None);
+                }
             }
             "loaded" => self.loaded(node, words.first().map(|digest| number(digest) as u64)),
             _ => self.event(
@@ -92,22 +95,14 @@ impl Interpreter {
             false => BROKERS.to_vec(),
         };
         if self.coordinator.1 == LeaderEpoch(-1) {
-            self.metadata += 1;
-            let created = Event::TopicCreated(trace::TopicCreated {
-                offset: Offset(self.metadata),
-                name: TopicName::CONSUMER_OFFSETS.into(),
-                topic: OFFSETS.topic,
-                config: Box::default(),
-            });
-            self.event(NodeId(9), created);
+            self.create(TopicName::CONSUMER_OFFSETS, OFFSETS.topic);
         }
         let leader_epoch = LeaderEpoch(self.coordinator.1.0 + 1);
         self.coordinator = (node, leader_epoch);
-        self.metadata += 1;
         let partition_epoch = PartitionEpoch(leader_epoch.0);
         let state = Event::PartitionChanged(trace::PartitionChanged {
             elr: Box::default(),
-            offset: Offset(self.metadata),
+            offset: self.next_metadata(),
             partition: OFFSETS,
             replicas: replicas.clone(),
             isr: replicas.clone(),
@@ -117,7 +112,7 @@ impl Interpreter {
         });
         self.event(NodeId(9), state);
         for broker in BROKERS {
-            let end = self.offsets_end(broker);
+            let end = self.end_of(broker, OFFSETS);
             let event = if broker == node {
                 Event::BecameLeader(trace::BecameLeader {
                     partition: OFFSETS,
@@ -139,8 +134,8 @@ impl Interpreter {
                 })
             };
             self.event(broker, event);
-            let to = self.offsets_end(node);
-            if self.offsets_end(broker) > to {
+            let to = self.end_of(node, OFFSETS);
+            if self.end_of(broker, OFFSETS) > to {
                 self.log(broker, OFFSETS).retain(|batch| batch.next_offset() <= to);
                 let cut = Event::Truncated(trace::Truncated {
                     partition: OFFSETS,
@@ -153,17 +148,6 @@ impl Interpreter {
         }
     }
 
-    fn loading(&mut self, node: NodeId) {
-        let leader_epoch = self.coordinator.1;
-        self.event(
-            node,
-            Event::CoordinatorLoading(trace::CoordinatorLoading {
-                partition: OFFSETS,
-                leader_epoch,
-            }),
-        );
-    }
-
     fn loaded(&mut self, node: NodeId, digest: Option<u64>) {
         let mut read = Compacted::default();
         for batch in self.log(node, OFFSETS) {
@@ -172,15 +156,10 @@ impl Interpreter {
         let loaded = Event::CoordinatorLoaded(trace::CoordinatorLoaded {
             partition: OFFSETS,
             leader_epoch: self.coordinator.1,
-            end: self.offsets_end(node),
+            end: self.end_of(node, OFFSETS),
             digest: digest.unwrap_or_else(|| read.digest()),
         });
         self.event(node, loaded);
-    }
-
-    fn offsets_end(&mut self, node: NodeId) -> Offset {
-        let log = self.log(node, OFFSETS);
-        log.last().map_or(Offset::ZERO, RecordBatch::next_offset)
     }
 
     /// Interprets a line about the group or one of its members.
@@ -235,24 +214,20 @@ impl Interpreter {
             }
             "expire" => {
                 self.offsets_append(&[words[0]]);
-                self.event(
-                    coordinator,
-                    Event::OffsetExpired(trace::OffsetExpired {
-                        group: group(),
-                        partition: partition(words[0]),
-                    }),
-                );
+                let event = trace::OffsetExpired {
+                    group: group(),
+                    partition: partition(words[0]),
+                };
+                self.event(coordinator, Event::OffsetExpired(event));
             }
             "drop" => {
                 self.offsets_append(&[words[0]]);
-                self.event(
-                    coordinator,
-                    Event::OffsetDeleted(trace::OffsetDeleted {
-                        group: group(),
-                        partition: partition(words[0]),
-                        is_requested: false,
-                    }),
-                );
+                let event = trace::OffsetDeleted {
+                    group: group(),
+                    partition: partition(words[0]),
+                    is_requested: false,
+                };
+                self.event(coordinator, Event::OffsetDeleted(event));
             }
             worker => self.worker(worker, words[0], &words[1..]),
         }
@@ -387,6 +362,13 @@ impl Interpreter {
                 });
                 self.entry(NodeId(worker.0 + 10), ok);
             }
+            "forwards" => {
+                let (copy, _) = words[1].split_once('@').expect("`x@0`");
+                self.worker(name, "works", &words[..1]);
+                self.worker(name, "copies", &[copy, words[0], "1"]);
+                self.worker(name, "copied", &words[1..]);
+                self.worker(name, "retried", &[words[0], copy]);
+            }
             "asks" => {
                 let offsets = vec![(partition(words[0]), offset(words[1]))];
                 let group = group_of(name);
@@ -407,7 +389,7 @@ impl Interpreter {
                 self.entry(worker, ended);
             }
             "taken" => {
-                let at = (OFFSETS, self.offsets_end(coordinator));
+                let at = (OFFSETS, self.end_of(coordinator, OFFSETS));
                 if option(words, "is") != Some("uncommitted") {
                     self.offsets_append(&words[..2]);
                 } else {
@@ -493,40 +475,12 @@ impl Interpreter {
     pub fn keep(&mut self, to: &str, name: &str) {
         let partition = partition(to);
         let node = NodeId(1);
-        let (leader_epoch, partition_epoch) = (LeaderEpoch(0), PartitionEpoch(0));
+        let leader_epoch = LeaderEpoch(0);
         if self.log(node, partition).is_empty() {
             if matches!(to, "r" | "d") {
-                self.metadata += 1;
-                let created = Event::TopicCreated(trace::TopicCreated {
-                    offset: Offset(self.metadata),
-                    name: if to == "r" { "retry" } else { "dead" }.into(),
-                    topic: partition.topic,
-                    config: Box::default(),
-                });
-                self.event(NodeId(9), created);
+                self.create(if to == "r" { "retry" } else { "dead" }, partition.topic);
             }
-            self.metadata += 1;
-            let state = Event::PartitionChanged(trace::PartitionChanged {
-                elr: Box::default(),
-                offset: Offset(self.metadata),
-                partition,
-                replicas: vec![node],
-                isr: vec![node],
-                leader: Some(node),
-                leader_epoch,
-                partition_epoch,
-            });
-            self.event(NodeId(9), state);
-            let leads = Event::BecameLeader(trace::BecameLeader {
-                partition,
-                leader_epoch,
-                partition_epoch,
-                epoch_start_offset: Offset::ZERO,
-                high_watermark: Offset::ZERO,
-                isr: vec![node],
-                log: self.log_state(node, partition, Some(leader_epoch)),
-            });
-            self.event(node, leads);
+            self.lead_alone(node, partition, leader_epoch, Offset::ZERO);
         }
         let from = Offset(self.log(node, partition).len() as i64);
         let mut builder = BatchBuilder::new();
@@ -554,11 +508,15 @@ impl Interpreter {
         };
         let partition = partition(index);
         self.recover(node, partition, &[below]);
-        self.metadata += 1;
-        let (leader_epoch, partition_epoch) = (LeaderEpoch(1), PartitionEpoch(1));
+        self.lead_alone(node, partition, LeaderEpoch(1), offset(below));
+    }
+
+    /// A broker is elected as the only replica of a partition, and begins to lead it at `end`.
+    fn lead_alone(&mut self, node: NodeId, partition: TopicPartition, leader_epoch: LeaderEpoch, end: Offset) {
+        let partition_epoch = PartitionEpoch(leader_epoch.0);
         let state = Event::PartitionChanged(trace::PartitionChanged {
             elr: Box::default(),
-            offset: Offset(self.metadata),
+            offset: self.next_metadata(),
             partition,
             replicas: vec![node],
             isr: vec![node],
@@ -571,8 +529,8 @@ impl Interpreter {
             partition,
             leader_epoch,
             partition_epoch,
-            epoch_start_offset: offset(below),
-            high_watermark: offset(below),
+            epoch_start_offset: end,
+            high_watermark: end,
             isr: vec![node],
             log: self.log_state(node, partition, Some(leader_epoch)),
         });
@@ -585,16 +543,16 @@ impl Interpreter {
         let mut builder = BatchBuilder::new();
         let value = words.join(" ");
         builder.push(Timestamp(0), Some(words[0].as_bytes()), Some(value.as_bytes()), &[]);
-        let batch = builder.build().stamped(self.offsets_end(leader), epoch);
+        let batch = builder.build().stamped(self.end_of(leader, OFFSETS), epoch);
         self.append(leader, OFFSETS, ReplicaRole::Leader, batch);
     }
 
     /// The coordinator writes to its log, and the write is committed.
     fn offsets_append(&mut self, words: &[&str]) {
         let (leader, leader_epoch) = self.coordinator;
-        let from = self.offsets_end(leader);
+        let from = self.end_of(leader, OFFSETS);
         self.offsets_write(words);
-        let to = self.offsets_end(leader);
+        let to = self.end_of(leader, OFFSETS);
         let others = BROKERS.into_iter().filter(|broker| *broker != leader);
         for follower in others.clone() {
             self.copy(follower, leader, OFFSETS);

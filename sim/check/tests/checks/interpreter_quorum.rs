@@ -1,6 +1,6 @@
 //! The lines of a [`script`](super::script) about the metadata quorum.
 
-use broker_core::protocol::{BatchBuilder, RecordBatch};
+use broker_core::protocol::BatchBuilder;
 use broker_core::trace::{self, Event, QuorumRole, ReplicaRole, TruncationCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, Timestamp, TopicPartition};
 
@@ -18,10 +18,7 @@ impl Interpreter {
                 if !self.quorum_leaders.contains(&(node, epoch())) && !words.contains(&"unelected") {
                     self.metadata(node, "leader", &words[..1]);
                 }
-                let end = self
-                    .log(node, partition)
-                    .last()
-                    .map_or(Offset::ZERO, RecordBatch::next_offset);
+                let end = self.end_of(node, partition);
                 let batch = builder.build().stamped(end, epoch());
                 self.append(node, partition, ReplicaRole::Leader, batch);
             }
@@ -30,21 +27,16 @@ impl Interpreter {
                 let to = offset(words[0]);
                 self.log(node, partition).retain(|batch| batch.next_offset() <= to);
                 let cause = TruncationCause::DivergingEpoch;
-                self.event(
-                    node,
-                    Event::Truncated(trace::Truncated {
-                        partition,
-                        to,
-                        leader_epoch: LeaderEpoch(9),
-                        cause,
-                    }),
-                );
+                let event = trace::Truncated {
+                    partition,
+                    to,
+                    leader_epoch: LeaderEpoch(9),
+                    cause,
+                };
+                self.event(node, Event::Truncated(event));
             }
             "flushes" => {
-                let end = self
-                    .log(node, partition)
-                    .last()
-                    .map_or(Offset::ZERO, RecordBatch::next_offset);
+                let end = self.end_of(node, partition);
                 self.event(node, Event::Flushed(trace::Flushed { partition, end }));
             }
             "recovers" => self.recover(node, partition, words),
@@ -59,65 +51,30 @@ impl Interpreter {
                 let (to, role) = (offset(words[1]), ReplicaRole::Leader);
                 let from = words.get(2).filter(|word| **word != "unflushed");
                 let from = from.map_or(Offset::ZERO, |from| offset(from));
-                self.event(
-                    node,
-                    Event::HighWatermarkChanged(trace::HighWatermarkChanged {
-                        partition,
-                        role,
-                        leader_epoch: epoch(),
-                        from,
-                        to,
-                    }),
-                );
+                let event = trace::HighWatermarkChanged {
+                    partition,
+                    role,
+                    leader_epoch: epoch(),
+                    from,
+                    to,
+                };
+                self.event(node, Event::HighWatermarkChanged(event));
             }
             "leader" => {
-                let role = QuorumRole::Leader;
                 self.elect_in_quorum(node, epoch(), words.contains(&"unelected"));
-                self.event(
-                    node,
-                    Event::QuorumRoleChanged(trace::QuorumRoleChanged {
-                        role,
-                        epoch: epoch(),
-                        leader: Some(node),
-                    }),
-                );
+                self.change_role(node, QuorumRole::Leader, epoch(), Some(node));
             }
-            "follower" => {
-                let role = QuorumRole::Follower;
-                self.event(
-                    node,
-                    Event::QuorumRoleChanged(trace::QuorumRoleChanged {
-                        role,
-                        epoch: epoch(),
-                        leader: Some(candidate()),
-                    }),
-                );
-            }
-            "asks" | "stands" => {
-                let role = match action {
-                    "asks" => QuorumRole::Prospective,
-                    _ => QuorumRole::Candidate,
-                };
-                let leader = None;
-                self.event(
-                    node,
-                    Event::QuorumRoleChanged(trace::QuorumRoleChanged {
-                        role,
-                        epoch: epoch(),
-                        leader,
-                    }),
-                );
-            }
+            "follower" => self.change_role(node, QuorumRole::Follower, epoch(), Some(candidate())),
+            "asks" => self.change_role(node, QuorumRole::Prospective, epoch(), None),
+            "stands" => self.change_role(node, QuorumRole::Candidate, epoch(), None),
             "stores" => {
                 let voted_for = words.get(1).map(|name| interpreter::node(name));
                 self.voted.insert((node, epoch()));
-                self.event(
-                    node,
-                    Event::VoteStored(trace::VoteStored {
-                        epoch: epoch(),
-                        voted_for,
-                    }),
-                );
+                let event = trace::VoteStored {
+                    epoch: epoch(),
+                    voted_for,
+                };
+                self.event(node, Event::VoteStored(event));
             }
             "forgets" => self.event(
                 node,
@@ -135,35 +92,30 @@ impl Interpreter {
             ),
             "applied" => {
                 let digest = number(words[1]) as u64;
-                self.event(
-                    node,
-                    Event::MetadataApplied(trace::MetadataApplied {
-                        end: offset(words[0]),
-                        digest,
-                    }),
-                );
+                let event = trace::MetadataApplied {
+                    end: offset(words[0]),
+                    digest,
+                };
+                self.event(node, Event::MetadataApplied(event));
             }
             other => panic!("no meta {other}"),
         }
+    }
+
+    fn change_role(&mut self, node: NodeId, role: QuorumRole, epoch: LeaderEpoch, leader: Option<NodeId>) {
+        let changed = trace::QuorumRoleChanged { role, epoch, leader };
+        self.event(node, Event::QuorumRoleChanged(changed));
     }
 
     /// Every node that has not voted yet votes for `leader`. Nodes with longer logs only vote if they are needed for a
     /// majority.
     fn elect_in_quorum(&mut self, leader: NodeId, epoch: LeaderEpoch, is_unelected: bool) {
         let partition = TopicPartition::CLUSTER_METADATA;
-        let role = QuorumRole::Candidate;
         self.quorum_leaders.insert((leader, epoch));
         if is_unelected {
             return;
         }
-        self.event(
-            leader,
-            Event::QuorumRoleChanged(trace::QuorumRoleChanged {
-                role,
-                epoch,
-                leader: None,
-            }),
-        );
+        self.change_role(leader, QuorumRole::Candidate, epoch, None);
         let down = self.down.clone();
         let mut length = |node: NodeId| {
             let last = self.log(node, partition).last();

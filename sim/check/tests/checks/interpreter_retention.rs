@@ -24,9 +24,8 @@ impl Parts {
 impl Interpreter {
     /// The controller deletes `orders`.
     pub(super) fn delete(&mut self) {
-        self.metadata += 1;
         let deleted = Event::TopicDeleted(trace::TopicDeleted {
-            offset: Offset(self.metadata),
+            offset: self.next_metadata(),
             topic: ORDERS.topic,
         });
         self.event(NodeId(9), deleted.clone());

@@ -1,24 +1,22 @@
 //! An ISR expansion that the controller accepts after the leader has abandoned it.
 
-use super::script::PLAIN;
-use super::{Case, check_cases};
+use super::{Case, check_cases, plain};
 
 /// The leader proposes to add broker 2, abandons the proposal when broker 2 is fenced, and commits `b` without it.
 /// `before` runs just before the proposal is abandoned, and `after` at the end.
 macro_rules! story {
     ($name:literal, $before:literal, $after:literal => $finds:literal) => {
-        Case {
-            name: $name,
-            contract: PLAIN,
-            script: concat!(
+        plain(
+            $name,
+            concat!(
                 "unfence 2 \n send a b \n commit a \n ok a@0 \n isr 1,3 \n 1 adopts 1,3 \n",
                 "1 learns 2 1 as 1 \n 1 proposes 1,2,3 \n",
                 $before,
                 "\n 1 withdraws \n commit b \n ok b@1 \n",
                 $after
             ),
-            finds: $finds,
-        }
+            $finds,
+        )
     };
 }
 

@@ -22,9 +22,7 @@ fn a_program_may_seek_several_times_before_its_consumer_acts() {
             PLAIN,
             &format!(
                 "
-            send a b c
-            commit a b c
-            ok a@0 b@1 c@2
+            store a@0 b@1 c@2
             poll a@0 b@1
             seek 1
             seek 0

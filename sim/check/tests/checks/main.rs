@@ -51,7 +51,7 @@ mod versions;
 mod weaknesses;
 mod witness;
 
-use script::{Contract, PLAIN, found, judge};
+use script::{Contract, PLAIN, found, judge, steps, watch};
 
 use sim_check::Judged;
 use sim_events::checks::Ruling;
@@ -88,6 +88,42 @@ struct Case<'a> {
     /// The ids of the expected checks. `X` is a violation, `(X)` is allowed by the contract, and `(X?)` cannot be
     /// decided.
     finds: &'static str,
+}
+
+const fn case<'a>(name: &'static str, contract: Contract, script: &'a str, finds: &'static str) -> Case<'a> {
+    Case {
+        name,
+        contract,
+        script,
+        finds,
+    }
+}
+
+/// A case under the contract [`PLAIN`].
+const fn plain<'a>(name: &'static str, script: &'a str, finds: &'static str) -> Case<'a> {
+    case(name, PLAIN, script, finds)
+}
+
+/// The name, the contract, a part of a script, and the expected findings.
+type Row<Script = &'static str> = (&'static str, Contract, Script, &'static str);
+
+/// Runs every row as a case, with the script that `complete` makes of the row's part.
+fn check_rows(rows: &[Row<impl AsRef<str>>], complete: impl Fn(&str) -> String) {
+    let scripts = Vec::from_iter(rows.iter().map(|(_, _, part, _)| complete(part.as_ref())));
+    let rows = rows.iter().zip(&scripts);
+    let cases = rows.map(|((name, contract, _, finds), script)| case(name, *contract, script, finds));
+    check_cases(&Vec::from_iter(cases));
+}
+
+/// Runs each row's script line in turn after `setup`, and asserts what the checks are then waiting for.
+fn check_waits(setup: &str, contract: Contract, rows: &[(&str, &str)]) {
+    let mut script = setup.to_owned();
+    for (next, waits) in rows {
+        script.push_str(next);
+        script.push('\n');
+        let settled = watch(&steps(&script, contract), contract).settled();
+        assert_eq!(settled.err().unwrap_or_default().join("; "), *waits, "after {next}");
+    }
 }
 
 /// Lists the malformed witnesses. A witness must have at most eight events, in order, and none after the finding.

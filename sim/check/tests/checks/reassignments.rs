@@ -7,15 +7,13 @@ use broker_core::types::{NodeId, Offset};
 use super::altered::Altered;
 use super::omissions::assert_found;
 use super::script::{Contract, PLAIN};
-use super::{Case, check_cases};
+use super::{Case, case, check_cases, plain};
 
 /// Record `a` is committed on brokers 1 to 3, and broker 4 is about to take the place of broker 3.
 macro_rules! moving {
     ($rest:literal) => {
         concat!(
-            "send a
-            commit a
-            ok a@0
+            "store a@0
             isr 1,2,3 replicas 1,2,4,3 adding 4 removing 3
             1 adopts 1,2,3
             4 follows
@@ -30,17 +28,14 @@ macro_rules! moving {
 macro_rules! moved {
     ($rest:literal) => {
         concat!(
-            "send a
-            commit a
-            ok a@0
+            "store a@0
             isr 1,2,3 replicas 1,2,4,3 adding 4 removing 3
             1 adopts 1,2,3
             4 follows
             4 copies
             4 fetches
             1 proposes 1,2,3,4
-            elect 1 isr 1,2,4 replicas 1,2,4
-            1 leads
+            1 wins isr 1,2,4 replicas 1,2,4
             ",
             $rest,
             "\nunsettled\ncut off"
@@ -48,52 +43,43 @@ macro_rules! moved {
     };
 }
 
-const fn case(name: &'static str, script: &'static str, finds: &'static str) -> Case<'static> {
-    Case {
-        name,
-        contract: PLAIN,
-        script,
-        finds,
-    }
-}
-
 pub const BROKEN: &[Case<'_>] = &[
-    case(
+    plain(
         "a replica is dropped before its substitute is in sync",
         moving!("elect 1 isr 1,2 replicas 1,2,4"),
         "R16",
     ),
-    case(
+    plain(
         "a move does not say what it adds",
         "isr 1,2,3 replicas 1,2,4,3 removing 3\nunsettled\ncut off",
         "R16",
     ),
-    case(
+    plain(
         "a cancellation keeps the leader epoch",
         moving!("isr 1,2,3 replicas 1,2,3"),
         "R16",
     ),
-    case(
+    plain(
         "a move goes on although its target is in sync",
         moving!("4 copies\n4 fetches\n1 proposes 1,2,3,4\nisr 1,2,3,4 adding 4 removing 3"),
         "R16",
     ),
-    case(
+    plain(
         "a move completes with a replica that has copied nothing",
         moving!("elect 1 isr 1,2,4 replicas 1,2,4"),
         "R3 R7",
     ),
-    case(
+    plain(
         "a broker deletes an in-sync replica",
         moving!("3 removes"),
         "stray-replica",
     ),
-    case(
+    plain(
         "a removed replica keeps running",
         moved!("unfence 3\nwait 10\n1 flushes"),
         "stray-replica",
     ),
-    case(
+    plain(
         "a removed replica keeps its files",
         moved!("unfence 3\n3 removes\nwait 10\n1 flushes\nleft 3"),
         "stray-replica",
@@ -108,8 +94,8 @@ fn wrong_moves_are_caught() {
 #[test]
 fn moves_complete_and_are_cancelled() {
     check_cases(&[
-        case("completed", moved!("unfence 3\n3 removes\nwait 10\n1 flushes"), ""),
-        case(
+        plain("completed", moved!("unfence 3\n3 removes\nwait 10\n1 flushes"), ""),
+        plain(
             "cancelled",
             moving!("elect 1 isr 1,2,3 replicas 1,2,3\n1 leads\n4 removes"),
             "",
@@ -120,12 +106,12 @@ fn moves_complete_and_are_cancelled() {
 #[test]
 fn the_replicas_that_are_left_answer_for_committed_records() {
     check_cases(&[
-        case(
+        plain(
             "all of them lose power",
             moved!("3 removes\npower 1 2 4\nstart 1\n1 recovers 0\nelect 1 isr 1\n1 leads"),
             "(lost-write) (R3)",
         ),
-        case(
+        plain(
             "the new one keeps the record",
             moved!("3 removes\n4 flushes\npower 1\nstart 1\n1 recovers 0\nelect 1 isr 1,4\n1 leads"),
             "lost-write R3",
@@ -213,8 +199,7 @@ fn an_append_is_held_to_the_replicas_that_its_leader_knew() {
             2 copies\n3 copies\n4 copies
             2 fetches\n3 fetches\n4 fetches
             1 proposes 1,2,3,4
-            isr 1,2,3,4
-            1 adopts 1,2,3,4
+            1 sets 1,2,3,4
             1 hw 1
             1 answers all 0-0 isr 3
             ok a@0
@@ -225,12 +210,7 @@ fn an_append_is_held_to_the_replicas_that_its_leader_knew() {
             min_insync_replicas: 4,
             ..PLAIN
         };
-        check_cases(&[Case {
-            name,
-            contract,
-            script: &script,
-            finds,
-        }]);
+        check_cases(&[case(name, contract, &script, finds)]);
     }
 }
 
@@ -238,12 +218,7 @@ fn an_append_is_held_to_the_replicas_that_its_leader_knew() {
 fn a_retry_is_held_to_the_replicas_that_are_left() {
     let retried = |name, state, finds| {
         let script = format!("send a\ncommit a\n{state}\n1 leads\n1 answers all 0-0 isr 1\nok a@0\nunsettled\ncut off");
-        check_cases(&[Case {
-            name,
-            contract: PLAIN,
-            script: &script,
-            finds,
-        }]);
+        check_cases(&[plain(name, &script, finds)]);
     };
     retried("one replica", "elect 1 isr 1 replicas 1", "");
     retried("two replicas", "elect 1 isr 1,2 replicas 1,2", "R13");

@@ -8,15 +8,14 @@ use sim_events::checks::{Check, Finding};
 use super::altered::{Altered, findings};
 use super::omissions::assert_found;
 use super::script::{Contract, PLAIN, Step, judge, steps, watch};
-use super::{BEGIN, Case, check_cases};
+use super::{BEGIN, Row, check_rows};
 
 /// Four records in two segments. The first two records have been read.
 const FOUR: &str = "
     send a b c d
     commit a
     commit b
-    1 rolls
-    2 rolls
+    1,2 rolls
     commit c
     commit d
     ok a@0 b@1 c@2 d@3
@@ -34,9 +33,7 @@ const TWO: Contract = Contract {
     ..PLAIN
 };
 
-/// The name, the contract, the script that follows [`FOUR`], and the expected findings.
-type Row = (&'static str, Contract, &'static str, &'static str);
-
+/// The scripts of this and the following rows come after [`FOUR`].
 const GOOD: &[Row] = &[
     (
         "a power loss brings a log back that had begun anew",
@@ -265,21 +262,8 @@ fn a_consumer_that_starts_after_a_deletion_has_missed_what_it_had_not_read() {
 
 #[test]
 fn retention_deletes_what_is_due_and_nothing_else() {
-    let rows: Vec<&Row> = GOOD.iter().chain([&GONE, &UNKNOWN]).chain(BROKEN).collect();
-    let scripts: Vec<String> = rows
-        .iter()
-        .map(|(_, _, then, _)| with_ticks(&format!("{FOUR}\n{then}")))
-        .collect();
-    let cases = rows
-        .iter()
-        .zip(&scripts)
-        .map(|((name, contract, _, finds), script)| Case {
-            name,
-            contract: *contract,
-            script,
-            finds,
-        });
-    check_cases(&cases.collect::<Vec<_>>());
+    let rows = [GOOD, &[GONE, UNKNOWN], BROKEN].concat();
+    check_rows(&rows, |then| with_ticks(&format!("{FOUR}\n{then}")));
 }
 
 #[test]

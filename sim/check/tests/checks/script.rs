@@ -14,6 +14,9 @@
 //! delete                  the controller deletes the topic
 //! 1 leads                 broker 1 begins to lead that epoch (`hw 4` after it: with this high watermark)
 //! 2 follows               broker 2 begins to follow in it
+//! 2 wins isr 2,3          `elect 2 isr 2,3` and `2 leads` (`followers 1,3` after it: these then follow)
+//! 1 sets 1,2              `isr 1,2` and `1 adopts 1,2`
+//! 2,3 copies              each of these brokers does that in turn
 //! send a b                a program sends (`a=k`: with key k)
 //! 1 appends a b           as leader, one batch (`epoch 2`: in that epoch)
 //! 3 writes c              appends as a follower what no leader has
@@ -38,6 +41,7 @@
 //! damage 1 2              a bit changes on the disk of broker 1, in the batch at offset 2
 //! fill 1                  broker 1 halts, since its disk is full
 //! kill 1 / power 1 / wipe 1 / end 1 / start 1 / 1 recovers / 1 recovers 3    with all batches or those below 3
+//! restart power 1 2       `power 1 2` and `start 1 2`; likewise with `kill` and `wipe`
 //! 1 answers all 0-1       answers a producer (`0`, `1` or `all`; `isr 1`; `error Name`)
 //! 1 serves 0-2            gives a consumer these records
 //! 1 overtakes 101         answers a request of node 101 before an earlier one of that connection
@@ -59,6 +63,7 @@
 //! poll a@0 b@1 / seek 0 / seek end / reset 5 0 / reset - 0  what the consumer gets and where it moves (`reset 5 0 cut`:
 //!                         since its log was cut; `reset - 2 stored 0`: to its group's position, behind a record of epoch 0)
 //! commit a b              all of this at once: append, copies, fetches, high watermarks of all in the ISR, an answer
+//! store a@0 b@1           `send a b`, `commit a b` and `ok a@0 b@1`
 //! heal                    the faults are over
 //! unsettled / cut off     the trial ends so; otherwise settled
 //! left 1                  at the end broker 1 has files of `orders/0`
@@ -99,6 +104,7 @@
 //!                         `of b`: it says that b is its origin; `after 9`: not before the second 9; `other`: another payload)
 //! w1 copied x@0           that is committed in `retry`, and it gets the ack (`dead` after it: in `dead`)
 //! w1 retried a@0 x        its work ends so (`w1 buried a@0 x`: with a dead letter); `w1 does x@r0`: it works on the copy
+//! w1 forwards a@0 x@0     works, copies after one attempt, copied, retried
 //! keep 1 c                c is committed in `orders/1` (`keep r c`: in `retry`)
 //! w1 stuck 0              its consumer has no position in partition 0 and no way to get one
 //! w1 unseated Name        its group has no place for it, with this error
@@ -382,37 +388,11 @@ pub fn scenario(contract: Contract) -> Scenario {
     let more: &[&str] = if copies { &["retry", "dead"] } else { &[] };
     let topics = ["orders"].iter().chain(more);
     Scenario {
-        forbids_loss_by_default: false,
         accepted: Default::default(),
         self_test: true,
-        security: None,
-        groups: Vec::new(),
-        authorizer: None,
-        time: None,
-        origin: None,
-        directory: None,
-        command: None,
-        programs: Vec::new(),
-        pipelines: Vec::new(),
-        requests: Vec::new(),
-        invariants: Vec::new(),
-        quotas: Vec::new(),
-        schemas: Vec::new(),
-        registry: Default::default(),
-        evidence: sim_scenario::scenario::Evidence::Clients,
         wall_clock: None,
-        failure: None,
-        undrawn_faults: Vec::new(),
-        unmodelled_options: Vec::new(),
-        fork: None,
-        cases: None,
         name: "check".to_owned(),
-        teaches: String::new(),
-        assumed: Vec::new(),
-        internal_topics: Vec::new(),
         described: Default::default(),
-        compare: None,
-        plots: None,
         duration: ms * 60_000,
         wait_for_timers: false,
         settle: ms * 60_000,
@@ -455,49 +435,30 @@ pub fn scenario(contract: Contract) -> Scenario {
         },
         topics: topics.map(|name| topic(name, contract)).collect(),
         producers: vec![ProducerGroup {
-            assumed_library: false,
-            assumed_settings: false,
-            assumed_rate: false,
-            zone: None,
-            value: None,
             values: Vec::new(),
-            values_file: None,
-            value_schema: None,
-            value_serializer: None,
-            key_schema: None,
-            key_template: None,
-            key_serializer: None,
-            id_field: None,
-            id_template: None,
             other_ids: Vec::new(),
             envelopes: None,
-            odd: None,
             header_values: Vec::new(),
             name: "p".to_owned(),
             count: 1,
             topics: vec!["orders".to_owned()],
-            headers: 0,
             // Scripted records have timestamps in 1970.
             timestamps: Some(sim_scenario::scenario::Timestamps {
                 behind: Duration::from_secs(2_000_000_000),
             }),
-            tombstones: 0.0,
             rate: 1.0,
             schedule: Vec::new(),
-            rate_file: None,
             record_size: 9,
             compression_ratio: None,
             keys: Keys::None.into(),
-            backpressure: None,
             transactions: None,
-            start: Duration::ZERO,
-            stop: None,
             config: ProducerConfig {
                 acks: AcksSetting::All,
                 enable_idempotence: contract.idempotent,
                 max_in_flight_requests_per_connection: contract.in_flight,
                 ..ProducerConfig::default()
             },
+            ..ProducerGroup::blank(&[], contract.release)
         }],
         consumers: vec![
             ConsumerGroup {
@@ -522,10 +483,6 @@ pub fn scenario(contract: Contract) -> Scenario {
             .flat_map(|work| [("w", "g"), ("v", "h")].map(|(name, group)| workers(work, name, group)))
             .take(1 + usize::from(contract.has_second_group))
             .collect(),
-        services: Vec::new(),
-        faults: Vec::new(),
-        nemesis: None,
-        quirks: Vec::new(),
         quirk_set: Quirks::default(),
         expect: Expectation::Pass,
         forbid: Vec::new(),
@@ -534,10 +491,6 @@ pub fn scenario(contract: Contract) -> Scenario {
         counts_at_least: Default::default(),
         at_most: Bounds::new(),
         at_least: Bounds::new(),
-        deployable: true,
-        warm_start: false,
-        warm_up: Duration::ZERO,
-        measures: Vec::new(),
         limits: Limits {
             events: 1,
             records: 1,
@@ -546,6 +499,7 @@ pub fn scenario(contract: Contract) -> Scenario {
             busy: None,
             after_violation: None,
         },
+        ..Scenario::blank()
     }
 }
 
@@ -589,25 +543,14 @@ fn workers(work: Work, name: &str, group: &str) -> WorkerGroup {
     };
     WorkerGroup {
         autoscale: None,
-        assumed_library: false,
-        share: None,
         name: name.to_owned(),
         count: 2,
-        zone: None,
         group: group.to_owned(),
         topics: vec!["orders".to_owned()],
-        pattern: None,
         program,
         commit: work.commit,
-        commit_last_record: false,
         transactions: None,
         processing: ms,
-        failure: 0.0,
-        poison: 0.0,
-        service: None,
-        start: Duration::ZERO,
-        stagger: Duration::ZERO,
-        stop: None,
         states_reset: false,
         consumer: ConsumerConfig {
             group_protocol: work.protocol,
@@ -615,5 +558,6 @@ fn workers(work: Work, name: &str, group: &str) -> WorkerGroup {
             ..ConsumerConfig::default()
         },
         producer: ProducerConfig::default(),
+        ..WorkerGroup::blank(&[], KafkaVersion::V4_1)
     }
 }

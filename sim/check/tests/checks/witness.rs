@@ -7,6 +7,7 @@ use broker_core::types::Offset;
 use sim_events::checks::Check;
 use sim_scenario::scenario::CommitMode;
 
+use super::groups::{AFTER, BEFORE};
 use super::interpreter::{ORDERS, uid};
 use super::script::{Contract, PLAIN, WORK, Work, judge, steps, watch};
 use super::{BEGIN, MIN_ISR_ONE, UNCLEAN};
@@ -26,11 +27,6 @@ fn first(script: &str, contract: Contract, check: Check) -> String {
     text
 }
 
-const AT_LEAST_ONCE: Contract = Contract {
-    work: Some(WORK),
-    ..PLAIN
-};
-
 /// `w1` has processed `a` and `b` out of four records, and committed the offset after `a`.
 const WORKED: &str = "
     1 coordinates
@@ -47,6 +43,15 @@ const WORKED: &str = "
     w1 commits 0 1 1
     w1 does b@1";
 
+/// `w2` takes the partition over, and begins to process `b`.
+const REPEATED_BY_W2: &str = "
+    group Reconciling 2 1
+    member w2 2 0
+    group Stable 2 1
+    w2 joins 0 1
+    w2 polls b@1
+    w2 works b@1";
+
 #[test]
 fn a_committed_write_is_lost_where_a_leader_begins_without_it() {
     let script = "
@@ -55,15 +60,9 @@ fn a_committed_write_is_lost_where_a_leader_begins_without_it() {
         ok a@0
         commit b
         ok b@1
-        power 1 2 3
-        start 1 2 3
-        1 recovers 1
-        2 recovers 1
-        3 recovers 1
-        elect 1 isr 1
-        1 leads
-        2 follows
-        3 follows
+        restart power 1 2 3
+        1,2,3 recovers 1
+        1 wins isr 1 followers 2,3
         isr 1,2,3";
     insta::assert_snapshot!(first(script, PLAIN, Check::LostWrite));
 }
@@ -78,9 +77,7 @@ fn an_uncommitted_write_is_lost_with_the_next_leader() {
         1 answers 1 1-1
         ok acks=1 b@1
         kill 1
-        elect 2 isr 2,3
-        2 leads
-        3 follows
+        2 wins isr 2,3 followers 3
         start 1
         1 recovers
         1 follows
@@ -94,15 +91,11 @@ fn the_records_that_took_one_offset_are_told_apart() {
     let script = "
         send a b c d
         commit a
-        isr 1
-        1 adopts 1
+        1 sets 1
         commit b
-        elect 2 isr 2
-        2 leads
+        2 wins isr 2
         2 appends c
-        elect 3 isr 3
-        3 leads
-        2 follows
+        3 wins isr 3 followers 2
         2 cuts 1
         commit d";
     let checks = watch(&steps(&format!("{BEGIN}{script}"), UNCLEAN), UNCLEAN);
@@ -158,14 +151,9 @@ fn a_refused_commit_is_why_a_record_is_processed_again() {
         w1 asks 0 2
         w1 answered 0 2 IllegalGeneration
         w1 loses 0
-        group Reconciling 2 1
-        member w2 2 0
-        group Stable 2 1
-        w2 joins 0 1
-        w2 polls b@1
-        w2 works b@1"
+        {REPEATED_BY_W2}"
     );
-    insta::assert_snapshot!(first(&script, AT_LEAST_ONCE, Check::Reprocessed));
+    insta::assert_snapshot!(first(&script, AFTER, Check::Reprocessed));
 }
 
 #[test]
@@ -174,22 +162,16 @@ fn the_death_of_a_worker_is_why_a_record_is_processed_again() {
         "{WORKED}
         kill 301
         remove w1 SessionTimeout
-        group Reconciling 2 1
-        member w2 2 0
-        group Stable 2 1
-        w2 joins 0 1
-        w2 polls b@1
-        w2 works b@1"
+        {REPEATED_BY_W2}"
     );
-    insta::assert_snapshot!(first(&script, AT_LEAST_ONCE, Check::Reprocessed));
+    insta::assert_snapshot!(first(&script, AFTER, Check::Reprocessed));
 }
 
 #[test]
 fn a_refused_commit_is_why_a_group_stays_behind() {
     let script = format!(
         "{WORKED}
-        elect 1 isr 1,2,3
-        1 leads
+        1 wins isr 1,2,3
         heal
         w1 polls c@2 d@3
         w1 does c@2 d@3
@@ -197,7 +179,7 @@ fn a_refused_commit_is_why_a_group_stays_behind() {
         w1 answered 0 4 IllegalGeneration
         unsettled"
     );
-    let judged = judge(&format!("{BEGIN}{script}"), AT_LEAST_ONCE);
+    let judged = judge(&format!("{BEGIN}{script}"), AFTER);
     let behind = judged.findings.kept().iter();
     let behind: Vec<_> = behind
         .filter(|finding| finding.check == Check::L8 && finding.evidence.contains("group g has committed"))
@@ -220,13 +202,9 @@ fn a_refused_commit_is_why_a_group_stays_behind() {
 #[test]
 fn a_duplicate_shows_both_places_and_what_was_between() {
     let script = "
-        send a
-        commit a
-        ok a@0
+        store a@0
         kill 1
-        elect 2 isr 2,3
-        2 leads
-        3 follows
+        2 wins isr 2,3 followers 3
         commit a";
     insta::assert_snapshot!(first(script, PLAIN, Check::Duplicate));
 }
@@ -234,12 +212,9 @@ fn a_duplicate_shows_both_places_and_what_was_between() {
 #[test]
 fn a_new_leader_without_committed_records_shows_what_took_them() {
     let script = "
-        send a
-        commit a
-        ok a@0
+        store a@0
         2 cuts 0
-        elect 2 isr 2,3
-        2 leads";
+        2 wins isr 2,3";
     insta::assert_snapshot!(first(script, PLAIN, Check::R3));
 }
 
@@ -249,7 +224,7 @@ fn skipped_records_show_when_their_position_was_asked_for() {
         "{WORKED}
         w1 commits 0 4 1"
     );
-    insta::assert_snapshot!(first(&script, AT_LEAST_ONCE, Check::SkippedProcessing));
+    insta::assert_snapshot!(first(&script, AFTER, Check::SkippedProcessing));
 }
 
 #[test]
@@ -260,7 +235,7 @@ fn overlapping_owners_show_how_each_came_to_own() {
         member w2 2 0
         w2 owns 0"
     );
-    insta::assert_snapshot!(first(&script, AT_LEAST_ONCE, Check::OverlappingOwners));
+    insta::assert_snapshot!(first(&script, AFTER, Check::OverlappingOwners));
 }
 
 /// `b` (uid 98) is committed at offset 1 and lost, and `c` (uid 99) takes its offset before the ack of `b` arrives.
@@ -271,15 +246,9 @@ fn a_lost_record_is_not_confused_with_the_one_that_took_its_offset() {
         commit a
         ok a@0
         commit b
-        power 1 2 3
-        start 1 2 3
-        1 recovers 1
-        2 recovers 1
-        3 recovers 1
-        elect 2 isr 1,2,3
-        2 leads
-        1 follows
-        3 follows
+        restart power 1 2 3
+        1,2,3 recovers 1
+        2 wins isr 1,2,3 followers 1,3
         commit c
         ok b@1
         ok c@1";
@@ -304,13 +273,6 @@ fn failed_sends_state_their_error_and_date_from_the_first() {
 
 #[test]
 fn a_worker_that_commits_first_repeats_a_record_only_if_it_has_given_it_back() {
-    let before = || Contract {
-        work: Some(Work {
-            commit: CommitMode::Before,
-            ..WORK
-        }),
-        ..PLAIN
-    };
     for (lower_commit, violations) in [("w1 commits 0 1 1", 0), ("", 1)] {
         let worked = WORKED.replace("w1 commits 0 1 1", lower_commit);
         let worked = worked.replace("w1 does a@0", "w1 commits 0 2 1\nw1 does a@0");
@@ -318,14 +280,9 @@ fn a_worker_that_commits_first_repeats_a_record_only_if_it_has_given_it_back() {
             "{BEGIN}{worked}
             kill 301
             remove w1 SessionTimeout
-            group Reconciling 2 1
-            member w2 2 0
-            group Stable 2 1
-            w2 joins 0 1
-            w2 polls b@1
-            w2 works b@1"
+            {REPEATED_BY_W2}"
         );
-        let findings = judge(&script, before()).findings;
+        let findings = judge(&script, BEFORE).findings;
         assert_eq!(findings.violations(Check::Reprocessed), violations, "{findings:#?}");
     }
 }

@@ -31,7 +31,6 @@ trait Stall: Ord + Clone {
     }
 }
 
-/// The description of a stall.
 struct StallDescription<'a> {
     /// The check and the category of the finding.
     kind: (Check, &'static str),

@@ -110,7 +110,6 @@ impl Records {
     }
 }
 
-/// An appended record.
 #[derive(Clone, Copy)]
 pub struct AppendedRecord {
     pub uid: Uid,

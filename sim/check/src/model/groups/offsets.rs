@@ -9,7 +9,7 @@ use sim_events::history::At;
 
 use super::coordinators::Term;
 use crate::model::Model;
-use crate::model::replica_log::{Batch, count_below};
+use crate::model::replica_log::{Batch, has_offset_in_epoch};
 use crate::model::witness::Line;
 
 /// At least this many commits and requests are kept for each partition.
@@ -193,10 +193,8 @@ impl OffsetCommit {
     }
 
     pub fn is_among(&self, batches: &[Batch]) -> bool {
-        self.stored_at.is_some_and(|(_, offset)| {
-            let batch = batches.get(count_below(batches, offset));
-            batch.is_some_and(|batch| batch.base <= offset && batch.epoch == self.epoch)
-        })
+        self.stored_at
+            .is_some_and(|(_, offset)| has_offset_in_epoch(batches, offset, self.epoch))
     }
 }
 

@@ -232,6 +232,13 @@ pub(crate) fn count_below(batches: &[Batch], offset: Offset) -> usize {
     partition_point_near_end(batches, |batch| batch.next <= offset)
 }
 
+/// Whether one of `batches` contains `offset` and was appended in `epoch`.
+#[inline]
+pub(crate) fn has_offset_in_epoch(batches: &[Batch], offset: Offset, epoch: LeaderEpoch) -> bool {
+    let batch = batches.get(count_below(batches, offset));
+    batch.is_some_and(|batch| batch.base <= offset && batch.epoch == epoch)
+}
+
 /// The checker's copy of one replica's log.
 #[derive(Default)]
 pub(crate) struct ReplicaLog {

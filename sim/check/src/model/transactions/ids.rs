@@ -9,7 +9,7 @@ use sim_events::describe;
 use sim_events::history::{At, Decision};
 
 use crate::model::witness::{Line, Note, NoteKind};
-use crate::model::{Commit, Nodes, Partition, ReplicaLog, count_below};
+use crate::model::{Commit, Nodes, Partition, ReplicaLog, has_offset_in_epoch};
 
 /// The log records of one transactional id.
 pub(crate) struct Id {
@@ -86,8 +86,7 @@ impl Write {
     }
 
     pub fn is_in(&self, log: &ReplicaLog) -> bool {
-        let batch = log.batches().get(count_below(log.batches(), self.offset));
-        batch.is_some_and(|batch| batch.base <= self.offset && batch.epoch == self.coordinator_epoch)
+        has_offset_in_epoch(log.batches(), self.offset, self.coordinator_epoch)
     }
 
     /// Whether the coordinator may have treated this append as failed. It then keeps its old state, although the record

@@ -21,7 +21,7 @@ use sim_scenario::scenario::Match;
 
 use self::results::QueryResult;
 use self::table::Line;
-pub use crate::programs::{Id, field_id};
+pub use crate::readers::ids::{Id, field_id};
 
 /// Parses `output` into rows with the requested `columns`: the id, and then the value of an aggregate. `command` is the
 /// text of the command that printed `output`.

@@ -31,9 +31,8 @@ fn what_the_contract_allows_is_no_violation() {
              w1 does a@0",
             "(reprocessed)",
         ),
-        (
+        at_least_once(
             "work outlasts a rebalance in which its owner gets the partition again, and the record with it",
-            AFTER,
             "w1 works a@0
              w1 gives 0
              w1 joins 0 -
@@ -59,9 +58,8 @@ fn what_the_contract_allows_is_no_violation() {
              kill 301",
             "(skipped-processing)",
         ),
-        (
+        at_least_once(
             "a group without a position begins at the end, behind what came meanwhile",
-            AFTER,
             "w1 gives 0
              send e
              commit e
@@ -164,9 +162,8 @@ fn what_the_contract_allows_is_no_violation() {
              w1 done x@r0 2",
             "(retry-key-order)",
         ),
-        (
+        at_least_once(
             "a topic gets more partitions",
-            AFTER,
             "send e=d f=d
              commit e
              keep 1 f",
@@ -218,29 +215,25 @@ pub(crate) const COPY_LOST: &str = "
 #[test]
 fn what_follows_from_a_loss_is_ruled_as_the_loss_was() {
     let cases = [
-        (
+        at_least_once(
             "a coordinator forgets a group because every replica lost it",
-            AFTER,
             FORGOTTEN.to_owned(),
             "(overlapping-owners) (reprocessed) (R3) (G2)",
         ),
-        (
+        at_least_once(
             "a coordinator forgets a group although nobody lost power",
-            AFTER,
             FORGOTTEN.replace("power", "kill"),
             "overlapping-owners reprocessed R3 D2 G2",
         ),
-        (
+        at_least_once(
             "a coordinator forgets a group, and nobody had received its epoch since",
-            AFTER,
             FORGOTTEN
                 .replace("Stable 0 1", "Stable 2 1")
                 .replace("w2 joins", "remove w1 Left\n w1 loses 0\n w2 joins"),
             "(reprocessed) (R3)",
         ),
-        (
+        at_least_once(
             "a loss long before does not excuse a generation that falls",
-            AFTER,
             format!("{FORGOTTEN}\nwait 60\nw2 gives 0\nmember w2 7 0\nw2 joins 0 -\n2 coordinates\ngroup Stable 6 1"),
             "(overlapping-owners) (reprocessed) (R3) G2 (G2)",
         ),
@@ -257,11 +250,7 @@ fn what_follows_from_a_loss_is_ruled_as_the_loss_was() {
             "lost-write terminal-outcome R3 D2",
         ),
     ];
-    let cases: Vec<(&'static str, Contract, &str, &'static str)> = cases
-        .iter()
-        .map(|(name, contract, script, finds)| (*name, *contract, &**script, *finds))
-        .collect();
-    check_scripts(&cases);
+    check_group_cases(&cases);
 }
 
 /// Eight more records arrive in another partition, and its owner w2 starts after them.
@@ -274,9 +263,8 @@ const OTHERS: &str = "
      wait 150";
 
 /// Each of ten records takes ten seconds to process, and all of them arrived within milliseconds.
-pub(crate) const OVERLOAD: GroupCase = (
+pub(crate) const OVERLOAD: Row = at_least_once(
     "more comes in than a busy worker can do",
-    AFTER,
     "meta 1 leader 1
      send e f g h i j
      commit e f g h i j
@@ -321,9 +309,5 @@ fn an_overload_is_distinguished_from_what_keeps_records_away() {
             "(poll-skip) (L8?)",
         ),
     ];
-    let cases: Vec<(&'static str, Contract, &str, &'static str)> = cases
-        .iter()
-        .map(|(name, contract, script, finds)| (*name, *contract, &**script, *finds))
-        .collect();
-    check_scripts(&cases);
+    check_group_cases(&cases);
 }

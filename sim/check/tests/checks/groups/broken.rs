@@ -7,104 +7,92 @@ fn broken_histories_are_caught() {
     check_group_cases(BROKEN);
 }
 
-pub(crate) const BROKEN: &[GroupCase] = &[
-    (
+pub(crate) const BROKEN: &[Row] = &[
+    at_least_once(
         "a commit passes a record that nobody has processed",
-        AFTER,
         "w1 does a@0
-             w1 commits 0 2 1",
+         w1 commits 0 2 1",
         "skipped-processing",
     ),
-    (
+    at_least_once(
         "a commit passes a record that is processed only later",
-        AFTER,
         "w1 commits 0 2 1
-             w1 does a@0 b@1",
+         w1 does a@0 b@1",
         "skipped-processing",
     ),
-    (
+    at_least_once(
         "a commit passes the end of the log",
-        AFTER,
         "w1 polls c@2 d@3
-             w1 does a@0 b@1 c@2 d@3
-             w1 commits 0 9000000000000 1",
+         w1 does a@0 b@1 c@2 d@3
+         w1 commits 0 9000000000000 1",
         "skipped-processing",
     ),
-    (
+    at_least_once(
         "a process gets a record twice",
-        AFTER,
         "w1 does a@0 b@1
-             w1 works a@0",
+         w1 works a@0",
         "unexplained-reprocess",
     ),
-    (
+    at_least_once(
         "a coordinator forgets a position",
-        AFTER,
         "w1 does a@0 b@1
-             w1 commits 0 1 1
-             w1 commits 0 2 1
-             wait 20
-             w1 gives 0
-             w1 joins 0 1",
+         w1 commits 0 1 1
+         w1 commits 0 2 1
+         wait 20
+         w1 gives 0
+         w1 joins 0 1",
         "lost-committed-offset",
     ),
-    (
+    at_least_once(
         "a current member may not commit",
-        AFTER,
         "w1 refused 1 UnknownMemberId",
         "G3",
     ),
-    (
+    at_least_once(
         "a commit is refused while members are still called to join",
-        AFTER,
         "group PreparingRebalance 1 2
-             w1 refused 1 RebalanceInProgress
-             group Stable 2 2",
+         w1 refused 1 RebalanceInProgress
+         group Stable 2 2",
         "G3",
     ),
-    (
+    at_least_once(
         "a coordinator that is loading says that there is no position",
-        AFTER,
         "w1 does a@0 b@1
-             w1 commits 0 2 1
-             w1 gives 0
-             2 loads
-             w1 joins 0 -",
+         w1 commits 0 2 1
+         w1 gives 0
+         2 loads
+         w1 joins 0 -",
         "lost-committed-offset unexplained-reset G1",
     ),
-    (
+    at_least_once(
         "a member makes up that it has no position",
-        AFTER,
         "w1 does a@0 b@1
-             w1 commits 0 2 1
-             w1 gives 0
-             w1 owns 0
-             w1 fetched 0 2
-             w1 begins 0 0",
+         w1 commits 0 2 1
+         w1 gives 0
+         w1 owns 0
+         w1 fetched 0 2
+         w1 begins 0 0",
         "unexplained-reset",
     ),
-    (
+    at_least_once(
         "a member is thrown back although the log reaches it",
-        AFTER,
         "w1 thrown 0 2 0",
         "unexplained-reset",
     ),
-    (
+    at_least_once(
         "a commit is answered before it is committed",
-        AFTER,
         "w1 does a@0 b@1
-             w1 asks 0 2
-             w1 taken 0 2 1 is uncommitted
-             w1 answered 0 2",
+         w1 asks 0 2
+         w1 taken 0 2 1 is uncommitted
+         w1 answered 0 2",
         "lost-committed-offset",
     ),
-    (
+    at_least_once(
         "a position is read before it is committed",
-        AFTER,
         "w1 does a@0 b@1
-             w1 asks 0 2
-             w1 taken 0 2 1 is uncommitted
-             w1 fetched 0 2",
+         w1 asks 0 2
+         w1 taken 0 2 1 is uncommitted
+         w1 fetched 0 2",
         "lost-committed-offset",
     ),
     (
@@ -131,54 +119,49 @@ pub(crate) const BROKEN: &[GroupCase] = &[
              member w2 1 -",
         "G2",
     ),
-    (
+    at_least_once(
         "a member that was removed commits",
-        AFTER,
         "w1 does a@0 b@1
-             remove w1 SessionTimeout
-             w1 commits 0 2 1",
+         remove w1 SessionTimeout
+         w1 commits 0 2 1",
         "stale-owner-commit",
     ),
-    (
+    at_least_once(
         "a member commits in an earlier epoch",
-        AFTER,
         "w1 does a@0 b@1
-             member w1 2 0
-             w1 commits 0 2 1",
+         member w1 2 0
+         w1 commits 0 2 1",
         "stale-owner-commit",
     ),
-    (
+    at_least_once(
         "a member of an earlier generation commits to the next coordinator",
-        AFTER,
         "w1 does a@0 b@1
-             group PreparingRebalance 1 1
-             remove w1 SessionTimeout
-             member w2 2 0
-             group Stable 2 1
-             w2 owns 0 2
-             2 coordinates
-             w1 commits 0 2 1",
+         group PreparingRebalance 1 1
+         remove w1 SessionTimeout
+         member w2 2 0
+         group Stable 2 1
+         w2 owns 0 2
+         2 coordinates
+         w1 commits 0 2 1",
         "stale-owner-commit (overlapping-owners)",
     ),
-    (
+    at_least_once(
         "a member commits in its new epoch what it has given up",
-        AFTER,
         "w1 does a@0 b@1
-             member w1 1 - releasing 0
-             w1 gives 0
-             member w1 2
-             member w2 2 0
-             group Stable 2 2
-             w2 joins 0 -
-             w1 commits 0 2 2",
+         member w1 1 - releasing 0
+         w1 gives 0
+         member w1 2
+         member w2 2 0
+         group Stable 2 2
+         w2 joins 0 -
+         w1 commits 0 2 2",
         "stale-owner-commit",
     ),
-    (
+    at_least_once(
         "a position is not stored because the topic of another is deleted",
-        AFTER,
         "w1 does a@0 b@1
-             w1 asks 0 2
-             w1 answered 0 2 UnknownTopicOrPartition",
+         w1 asks 0 2
+         w1 answered 0 2 UnknownTopicOrPartition",
         "lost-committed-offset",
     ),
     (
@@ -196,84 +179,73 @@ pub(crate) const BROKEN: &[GroupCase] = &[
              group Stable 3 1",
         "G2",
     ),
-    (
+    at_least_once(
         "a stranger commits",
-        AFTER,
         "w1 does a@0 b@1
-             w2 commits 0 2 1",
+         w2 commits 0 2 1",
         "G3",
     ),
-    (
+    at_least_once(
         "a member sends a heartbeat from an epoch that is long over",
-        AFTER,
         "member w1 2 0
-             w1 beats 1
-             member w1 3 0
-             w1 beats 1",
+         w1 beats 1
+         member w1 3 0
+         w1 beats 1",
         "G3",
     ),
-    (
+    at_least_once(
         "a current member is fenced",
-        AFTER,
         "w1 fenced 1",
         "G3",
     ),
-    (
+    at_least_once(
         "a member is fenced that has not got the answer with its new epoch",
-        AFTER,
         "member w1 2 0
-             w1 fenced 1 0",
+         w1 fenced 1 0",
         "G3",
     ),
-    (
+    at_least_once(
         "a member that was removed sends a heartbeat",
-        AFTER,
         "remove w1 SessionTimeout
-             w1 beats 1",
+         w1 beats 1",
         "G3",
     ),
-    (
+    at_least_once(
         "a position is taken of a deleted topic",
-        AFTER,
         "w1 does a@0 b@1
-             delete
-             w1 commits 0 2 1",
+         delete
+         w1 commits 0 2 1",
         "G3",
     ),
-    (
+    at_least_once(
         "a coordinator takes a position that nobody asked for",
-        AFTER,
         "w1 does a@0 b@1
-             w1 taken 0 2 1",
+         w1 taken 0 2 1",
         "G3",
     ),
-    (
+    at_least_once(
         "no member commits into a group with members",
-        AFTER,
         "w1 does a@0 b@1
-             w1 commits 0 2 -1",
+         w1 commits 0 2 -1",
         "G3",
     ),
-    (
+    at_least_once(
         "two live members own a partition",
-        AFTER,
         "member w2 1
-             w2 owns 0",
+         w2 owns 0",
         "overlapping-owners G2",
     ),
-    (
+    at_least_once(
         "a member gets records of a partition that it gave up",
-        AFTER,
         "w1 does a@0 b@1
-             w1 gives 0
-             w1 polls c@2",
+         w1 gives 0
+         w1 polls c@2",
         "poll-skip overlapping-owners",
     ),
-    (
+    at_least_once(
         "a partition is handed out before it is given up",
-        AFTER,
         "member w1 1 - releasing 0
-             member w2 2 0",
+         member w2 2 0",
         "G4",
     ),
     (
@@ -299,84 +271,76 @@ pub(crate) const BROKEN: &[GroupCase] = &[
              group Stable 2 2",
         "G2",
     ),
-    (
+    at_least_once(
         "a stable group lacks a partition",
-        AFTER,
         "group Assigning 2 2
-             member w1 2 0
-             member w2 2 2
-             group Stable 2 2",
+         member w1 2 0
+         member w2 2 2
+         group Stable 2 2",
         "G2",
     ),
     ("a generation falls", AFTER, "group Stable 3 1\ngroup Stable 2 1", "G2"),
-    (
+    at_least_once(
         "a generation falls below what a member received",
-        AFTER,
         "member w1 5 0,1
-             w1 owns 1 5
-             2 coordinates
-             group Stable 4 1",
+         w1 owns 1 5
+         2 coordinates
+         group Stable 4 1",
         "G2",
     ),
     ("two coordinators of one epoch", AFTER, "2 loaded", "G1"),
-    (
+    at_least_once(
         "a coordinator loads something else than its log",
-        AFTER,
         "w1 does a@0 b@1
-             w1 commits 0 2 1
-             2 loads
-             2 loaded 77",
+         w1 commits 0 2 1
+         2 loads
+         2 loaded 77",
         "G1",
     ),
-    (
+    at_least_once(
         "a position expires too early",
-        AFTER,
         "w1 does a@0 b@1
-             w1 commits 0 2 1
-             w1 gives 0
-             expire 0",
+         w1 commits 0 2 1
+         w1 gives 0
+         expire 0",
         "G5",
     ),
-    (
+    at_least_once(
         "a position expires as soon as its group has no members",
-        AFTER,
         "w1 does a@0 b@1
-             w1 commits 0 2 1
-             wait 70
-             w1 gives 0
-             group PreparingRebalance 1 1
-             remove w1 Left
-             group Empty 2 0
-             expire 0",
+         w1 commits 0 2 1
+         wait 70
+         w1 gives 0
+         group PreparingRebalance 1 1
+         remove w1 Left
+         group Empty 2 0
+         expire 0",
         "G5",
     ),
-    (
+    at_least_once(
         "a position is dropped although nobody has deleted its topic",
-        AFTER,
         "w1 does a@0 b@1
-             w1 commits 0 2 1
-             drop 0",
+         w1 commits 0 2 1
+         drop 0",
         "G5",
     ),
-    (
+    at_least_once(
         "a position expires that is in use",
-        AFTER,
         "w1 does a@0 b@1
-             w1 commits 0 2 1
-             wait 100
-             expire 0",
+         w1 commits 0 2 1
+         wait 100
+         expire 0",
         "G5",
     ),
-    (
+    at_least_once(
         "a new owner begins behind the committed position",
-        AFTER,
         "w1 does a@0
-             w1 commits 0 1 1
-             w1 gives 0
-             w1 owns 0
-             w1 fetched 0 1
-             w1 at 0 1
-             w1 polls c@2",
+         w1 commits 0 1 1
+         w1 gives 0
+         w1 owns 0
+         w1 fetched 0 1
+         w1 at 0 1
+         w1 polls c@2",
         "poll-skip",
     ),
     (
@@ -390,34 +354,32 @@ pub(crate) const BROKEN: &[GroupCase] = &[
              w1 does a@0",
         "reprocessed",
     ),
-    (
+    at_least_once(
         "a member begins again before the position that its predecessor had committed",
-        AFTER,
         "w1 does a@0 b@1
-             w1 commits 0 2 1
-             w1 gives 0
-             member w1 2
-             member w2 2 0
-             w2 owns 0
-             w2 fetched 0 2
-             w2 at 0 1
-             w2 polls b@1
-             w2 works b@1",
+         w1 commits 0 2 1
+         w1 gives 0
+         member w1 2
+         member w2 2 0
+         w2 owns 0
+         w2 fetched 0 2
+         w2 at 0 1
+         w2 polls b@1
+         w2 works b@1",
         "unexplained-reset reprocessed",
     ),
-    (
+    at_least_once(
         "a member gives a partition up in good order, and nobody commits what it had done",
-        AFTER,
         "w1 does a@0
-             w1 commits 0 1 1
-             wait 20
-             w1 does b@1
-             w1 gives 0
-             member w1 2
-             member w2 2 0
-             w2 joins 0 1
-             w2 polls b@1
-             w2 works b@1",
+         w1 commits 0 1 1
+         wait 20
+         w1 does b@1
+         w1 gives 0
+         member w1 2
+         member w2 2 0
+         w2 joins 0 1
+         w2 polls b@1
+         w2 works b@1",
         "reprocessed",
     ),
     (
@@ -519,10 +481,7 @@ pub(crate) const BROKEN: &[GroupCase] = &[
         TWO_GROUPS,
         "member v1 1 0
              v1 joins 0 -
-             v1 works a@0
-             v1 copies x a@0 1
-             v1 copied x@0
-             v1 retried a@0 x
+             v1 forwards a@0 x@0
              v1 commits 0 1 1
              w1 commits 0 1 1",
         "skipped-processing terminal-outcome",
@@ -558,9 +517,8 @@ pub(crate) const BROKEN: &[GroupCase] = &[
          keep 1 f",
         "key-moved",
     ),
-    (
+    at_least_once(
         "a partition has no owner",
-        AFTER,
         "meta 1 leader 1
          w1 polls c@2 d@3
          w1 does a@0 b@1 c@2 d@3
@@ -570,9 +528,8 @@ pub(crate) const BROKEN: &[GroupCase] = &[
          unsettled",
         "L7",
     ),
-    (
+    at_least_once(
         "a group does not settle",
-        AFTER,
         "meta 1 leader 1
          w1 polls c@2 d@3
          w1 does a@0 b@1 c@2 d@3
@@ -587,10 +544,7 @@ pub(crate) const BROKEN: &[GroupCase] = &[
         RETRY,
         "meta 1 leader 1
          w1 polls c@2 d@3
-         w1 works a@0
-         w1 copies x a@0 1
-         w1 copied x@0
-         w1 retried a@0 x
+         w1 forwards a@0 x@0
          w1 does b@1 c@2 d@3
          w1 commits 0 4 1
          member w1 1 0,r
@@ -601,9 +555,8 @@ pub(crate) const BROKEN: &[GroupCase] = &[
          unsettled",
         "L9",
     ),
-    (
+    at_least_once(
         "a group is behind",
-        AFTER,
         "meta 1 leader 1
          w1 does a@0 b@1
          w1 commits 0 2 1
@@ -621,9 +574,8 @@ pub(crate) const BROKEN: &[GroupCase] = &[
          unsettled",
         "L8",
     ),
-    (
+    at_least_once(
         "a program is stuck, and takes part in no rebalance",
-        AFTER,
         "meta 1 leader 1
          w1 works a@0
          group Reconciling 2 1
@@ -631,15 +583,13 @@ pub(crate) const BROKEN: &[GroupCase] = &[
          unsettled",
         "L8",
     ),
-    (
+    at_least_once(
         "a member has no place in its group",
-        AFTER,
         "w1 unseated FencedInstanceId",
         "dead-worker",
     ),
-    (
+    at_least_once(
         "no member has a place in the group",
-        AFTER,
         "meta 1 leader 1
          w1 does a@0
          w1 unseated GroupMaxSizeReached
@@ -649,9 +599,8 @@ pub(crate) const BROKEN: &[GroupCase] = &[
          unsettled",
         "dead-worker",
     ),
-    (
+    at_least_once(
         "every member is fenced, perhaps by a coordinator that forgot them",
-        AFTER,
         "meta 1 leader 1
          w1 does a@0
          w1 unseated FencedInstanceId
@@ -667,26 +616,23 @@ pub(crate) const BROKEN: &[GroupCase] = &[
         "w2 stuck 0",
         "thrown-out",
     ),
-    (
+    at_least_once(
         "a group never begins to work",
-        AFTER,
         "meta 1 leader 1
          heal
          unsettled",
         "idle-group",
     ),
-    (
+    at_least_once(
         "a group never begins to work, and a partition has no leader",
-        AFTER,
         "meta 1 leader 1
          heal
          elect - isr 1
          unsettled",
         "L2 L8",
     ),
-    (
+    at_least_once(
         "work on a poll takes longer than max.poll.interval.ms, twice",
-        AFTER,
         "meta 1 leader 1
          heal
          w1 works a@0
@@ -708,9 +654,8 @@ pub(crate) const BROKEN: &[GroupCase] = &[
          unsettled",
         "(reprocessed) slow-poll",
     ),
-    (
+    at_least_once(
         "rebalances go on and on",
-        AFTER,
         "heal
          group Stable 2 1\ngroup Stable 3 1\ngroup Stable 4 1\ngroup Stable 5 1\ngroup Stable 6 1\ngroup Stable 7 1
          group Stable 8 1\ngroup Stable 9 1\ngroup Stable 10 1\ngroup Stable 11 1\ngroup Stable 12 1\ngroup Stable 13 1

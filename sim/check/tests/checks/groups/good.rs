@@ -5,9 +5,8 @@ use super::*;
 #[test]
 fn good_histories_pass() {
     let cases = [
-        (
+        at_least_once(
             "a quiet day",
-            AFTER,
             "w1 does a@0 b@1
              w1 commits 0 2 1
              w1 polls c@2 d@3
@@ -15,9 +14,8 @@ fn good_histories_pass() {
              w1 commits 0 4 1",
             "",
         ),
-        (
+        at_least_once(
             "a partition moves in good order",
-            AFTER,
             "w1 does a@0 b@1
              group Assigning 2 2
              member w2 2
@@ -34,9 +32,8 @@ fn good_histories_pass() {
              w2 commits 0 4 2",
             "",
         ),
-        (
+        at_least_once(
             "a member is killed, and another works on from the committed position",
-            AFTER,
             "w1 does a@0
              w1 commits 0 1 1
              w1 works b@1
@@ -50,9 +47,8 @@ fn good_histories_pass() {
              w2 commits 0 3 2",
             "",
         ),
-        (
+        at_least_once(
             "a coordinator dies before the removal of a member is committed",
-            AFTER,
             "w1 does a@0 b@1
              remove w1 SessionTimeout
              group PreparingRebalance 1 1
@@ -60,9 +56,8 @@ fn good_histories_pass() {
              w1 commits 0 2 1",
             "",
         ),
-        (
+        at_least_once(
             "processing again after a commit that was refused is allowed",
-            AFTER,
             "w1 does a@0 b@1
              w1 asks 0 2
              remove w1 SessionTimeout
@@ -75,9 +70,8 @@ fn good_histories_pass() {
              w2 commits 0 2 2",
             "(overlapping-owners) (reprocessed)",
         ),
-        (
+        at_least_once(
             "a member that has not learned of its removal works on beside the new owner",
-            AFTER,
             "w1 works a@0
              remove w1 SessionTimeout
              member w2 2 0
@@ -92,9 +86,8 @@ fn good_histories_pass() {
              w1 done b@1",
             "(overlapping-owners)",
         ),
-        (
+        at_least_once(
             "a coordinator's successor answers with what is committed, and nothing else",
-            AFTER,
             "w1 does a@0
              w1 commits 0 1 1
              w1 does b@1
@@ -124,27 +117,24 @@ fn good_histories_pass() {
              group Stable 3 2",
             "",
         ),
-        (
+        at_least_once(
             "members that have joined again may not commit before they know what they have",
-            AFTER,
             "group PreparingRebalance 1 2
              group CompletingRebalance 2 2
              w1 refused 2 RebalanceInProgress
              group Stable 2 2",
             "",
         ),
-        (
+        at_least_once(
             "a member that speaks from an epoch that is long over is fenced, and one that says that it owns what is another's",
-            AFTER,
             "member w1 2 0
              w1 fenced 1 0,1
              member w1 3 0
              w1 fenced 1 0",
             "",
         ),
-        (
+        at_least_once(
             "a position may go down",
-            AFTER,
             "w1 does a@0 b@1
              w1 commits 0 2 1
              w1 commits 0 1 1
@@ -152,9 +142,8 @@ fn good_histories_pass() {
              w1 joins 0 1",
             "",
         ),
-        (
+        at_least_once(
             "an answer that was on its way while another position was taken",
-            AFTER,
             "w1 does a@0 b@1
              w1 commits 0 1 1
              w1 asks 0 2
@@ -162,9 +151,8 @@ fn good_histories_pass() {
              w2 fetched 0 1",
             "",
         ),
-        (
+        at_least_once(
             "a program that fails tries again before it goes on",
-            AFTER,
             "w1 works a@0
              w1 again a@0
              w1 works a@0 2
@@ -174,12 +162,10 @@ fn good_histories_pass() {
              w1 commits 0 2 1",
             "",
         ),
-        (
+        at_least_once(
             "the position that a program was killed with comes back",
-            AFTER,
             "w1 does a@0 b@1
-             kill 301
-             start 301
+             restart kill 301
              remove w1 Replaced
              member w2 2 0
              w2 joins 0 -
@@ -190,8 +176,7 @@ fn good_histories_pass() {
         (
             "a member is removed long after its process has begun again",
             CLASSIC,
-            "kill 301
-             start 301
+            "restart kill 301
              wait 60
              remove w1 SessionTimeout
              member w2 2 0
@@ -245,9 +230,8 @@ fn good_histories_pass() {
              w2 commits 0 3 3",
             "",
         ),
-        (
+        at_least_once(
             "an old position expires",
-            AFTER,
             "w1 does a@0 b@1
              w1 commits 0 2 1
              w1 gives 0
@@ -261,9 +245,8 @@ fn good_histories_pass() {
              w2 polls a@0",
             "",
         ),
-        (
+        at_least_once(
             "a position goes with its topic",
-            AFTER,
             "w1 does a@0 b@1
              w1 commits 0 2 1
              delete
@@ -278,9 +261,8 @@ fn good_histories_pass() {
              w2 seeks 0 3",
             "",
         ),
-        (
+        at_least_once(
             "a downgrade is lost with its coordinator, and a member commits in its own, earlier epoch",
-            AFTER,
             "w1 does a@0 b@1
              group Reconciling 2 2
              member w2 2 1
@@ -290,21 +272,16 @@ fn good_histories_pass() {
              w1 commits 0 2 1",
             "",
         ),
-        (
+        at_least_once(
             "a member without a place comes back as a new process",
-            AFTER,
             "w2 unseated UnreleasedInstanceId
-             kill 302
-             start 302",
+             restart kill 302",
             "",
         ),
         (
             "a failed record is handed on, and processed",
             RETRY,
-            "w1 works a@0
-             w1 copies x a@0 1
-             w1 copied x@0
-             w1 retried a@0 x
+            "w1 forwards a@0 x@0
              w1 does b@1
              w1 commits 0 2 1
              w1 works x@r0 2
@@ -336,19 +313,10 @@ fn good_histories_pass() {
             "member v1 1 0
              v1 joins 0 -
              w1 does a@0
-             w1 works b@1
-             w1 copies u b@1 1
-             w1 copied u@0
-             w1 retried b@1 u
+             w1 forwards b@1 u@0
              w1 commits 0 2 1
-             v1 works a@0
-             v1 copies x a@0 1
-             v1 copied x@1
-             v1 retried a@0 x
-             v1 works b@1
-             v1 copies t b@1 1
-             v1 copied t@2
-             v1 retried b@1 t
+             v1 forwards a@0 x@1
+             v1 forwards b@1 t@2
              v1 commits 0 2 1
              v1 works x@r1 2
              v1 copies y x@r1 2 of a

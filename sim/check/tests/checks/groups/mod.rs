@@ -12,7 +12,7 @@ use sim_events::checks::Check;
 use sim_scenario::scenario::CommitMode;
 
 use super::script::{Contract, PLAIN, Program, WORK, Work, judge, steps, watch};
-use super::{BEGIN, Case, check_cases};
+use super::{BEGIN, Row, check_rows, check_waits};
 pub(super) use allowed::{COPY_LOST, FORGOTTEN, OVERLOAD};
 pub(super) use broken::BROKEN;
 
@@ -115,7 +115,7 @@ fn groups_have_settled_when_nothing_is_waited_for() {
         ("w2 owns 0", "orders/0 has 2 owners in group g"),
         ("kill 302\nstart 302", ""),
     ];
-    check_waits(AFTER, &rows);
+    check_group_waits(AFTER, &rows);
 }
 
 #[test]
@@ -147,7 +147,7 @@ fn a_retry_topic_is_drained_by_who_reads_it_to_its_end_without_commits() {
         ("w1 moves r 1 0", "group g is at offset 0 in retry/0, which ends at 1"),
         ("w1 polls x@r0", ""),
     ];
-    check_waits(none, &rows);
+    check_group_waits(none, &rows);
 }
 
 #[test]
@@ -196,50 +196,23 @@ fn a_group_that_gets_none_of_what_comes_in_is_idle() {
             "",
         ),
     ];
-    let scripts: Vec<String> = cases
-        .iter()
-        .map(|(_, script, _)| format!("{begun}\n{script}"))
-        .collect();
-    let cases = cases.iter().zip(&scripts).map(|((name, _, finds), script)| Case {
-        name,
-        contract: PLAIN,
-        script,
-        finds,
-    });
-    check_cases(&cases.collect::<Vec<_>>());
+    let rows = cases.map(|(name, script, finds)| (name, PLAIN, script, finds));
+    check_rows(&rows, |script| format!("{begun}\n{script}"));
 }
 
-/// Runs each row's script line in turn after [`ONE`], and asserts what the checks are then waiting for.
-fn check_waits(contract: Contract, rows: &[(&str, &str)]) {
-    let mut script = format!("{BEGIN}{ONE}\n");
-    for (next, waits) in rows {
-        script.push_str(next);
-        script.push('\n');
-        let settled = watch(&steps(&script, contract), contract).settled();
-        let found = settled.err().unwrap_or_default().join("; ");
-        assert_eq!(found, *waits, "after {next}");
-    }
+/// Checks the waits after each of the script lines that follow [`ONE`].
+fn check_group_waits(contract: Contract, rows: &[(&str, &str)]) {
+    check_waits(&format!("{BEGIN}{ONE}\n"), contract, rows);
 }
 
-/// The name, the contract, the script that follows [`ONE`], and the expected findings.
-pub(super) type GroupCase = (&'static str, Contract, &'static str, &'static str);
-
-fn check_group_cases(cases: &[GroupCase]) {
-    check_scripts(cases);
+/// A row under the contract [`AFTER`].
+const fn at_least_once<Script>(name: &'static str, script: Script, finds: &'static str) -> Row<Script> {
+    (name, AFTER, script, finds)
 }
 
-fn check_scripts(cases: &[(&'static str, Contract, &str, &'static str)]) {
-    let scripts: Vec<String> = cases.iter().map(|(_, _, script, _)| after_one(script)).collect();
-    let cases = cases.iter().zip(&scripts);
-    let cases: Vec<Case<'_>> = cases
-        .map(|((name, contract, _, finds), script)| Case {
-            name,
-            contract: *contract,
-            script,
-            finds,
-        })
-        .collect();
-    check_cases(&cases);
+/// Checks rows whose scripts follow [`ONE`].
+fn check_group_cases(rows: &[Row<impl AsRef<str>>]) {
+    check_rows(rows, after_one);
 }
 
 #[test]

@@ -7,7 +7,7 @@ fn a_redelivered_record_may_be_retried() {
     let redelivered = "w1 does a@0\nw1 gives 0\nw1 joins 0 -\nw1 works a@0";
     let script = |rest| format!("{redelivered}\n{rest}");
     let unexplained = "(reprocessed) unexplained-reprocess";
-    check_scripts(&[
+    check_group_cases(&[
         (
             "after a failure",
             BLOCKING,
@@ -32,7 +32,7 @@ fn a_redelivered_record_may_be_retried() {
 #[test]
 fn a_group_that_was_reset_to_the_end_owes_no_commit_until_it_reads_on() {
     let lags = |end| format!("group g has committed offset 2 in orders/0, which ends at {end}");
-    check_waits(
+    check_group_waits(
         AFTER,
         &[
             ("meta 1 leader 1\nw1 does a@0 b@1\nw1 commits 0 2 1", &lags(4)),

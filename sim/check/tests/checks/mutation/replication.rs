@@ -21,10 +21,7 @@ meta 1 hw 1 2
 meta 1 applied 2 77
 meta 2 applied 2 77
 meta 3 applied 2 77
-elect 1 isr 1,2,3
-1 leads
-2 follows
-3 follows
+1 wins isr 1,2,3 followers 2,3
 send a b c d e f g h i
 reset - 0
 commit a b
@@ -34,28 +31,22 @@ ok a@0 b@1
 poll a@0 b@1
 commit c
 ok c@2
-1 flushes
-2 flushes
-3 flushes
+1,2,3 flushes
 1 appends d
 2 copies
 2 fetches
 kill 1
-elect 2 isr 2,3
-2 leads
-3 follows
+2 wins isr 2,3 followers 3
 3 copies
 3 fetches
-2 hw 4
-3 hw 4
+2,3 hw 4
 2 answers all 3-3
 ok d@3
 2 appends e
 2 answers 1 4-4
 3 copies
 3 fetches
-2 hw 5
-3 hw 5
+2,3 hw 5
 ok acks=1 e@4
 start 1
 meta 1 recovers
@@ -71,8 +62,7 @@ isr 3
 1 copies
 1 fetches
 3 proposes 1,3
-isr 1,3
-3 adopts 1,3
+3 sets 1,3
 commit g
 ok g@5
 start 2
@@ -83,8 +73,7 @@ meta 2 recovers
 2 copies
 2 fetches
 3 proposes 1,2,3
-isr 1,2,3
-3 adopts 1,2,3
+3 sets 1,2,3
 unknown f
 fail i
 commit h
