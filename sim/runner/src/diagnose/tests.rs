@@ -15,12 +15,16 @@ const TRIALS: Trials<'static> = Trials {
     threads: 2,
 };
 
+fn word(scenario: &Scenario, seed: u64) -> Word {
+    run(scenario, seed, Wanted::default()).judgement.word
+}
+
 /// A shipped scenario with a quirk, and the first seed that fails.
 fn failing(name: &str, quirk: &str) -> (Scenario, u64) {
     let mut scenario = load_one(&shipped::path(name)).expect("it is shipped").scenario;
     scenario.quirks = vec![quirk.to_owned()];
     scenario.quirk_set = quirk_set(&scenario.quirks);
-    let fails = |seed: &u64| run(&scenario, *seed, Wanted::default()).judgement.word == Word::Violation;
+    let fails = |seed: &u64| word(&scenario, *seed) == Word::Violation;
     let seed = (0..50).find(fails).expect("the scenario finds the quirk");
     (scenario, seed)
 }
@@ -99,14 +103,12 @@ fn a_budget_ends_the_search_at_the_same_file_on_any_number_of_threads() {
 #[test]
 fn a_trial_that_passes_is_not_diagnosed() {
     let scenario = document::read("calm", "duration = '1s'", &[]).unwrap();
-    assert!(matches!(
-        shrink(TRIALS, &scenario, 0, &|_| true),
-        Err(DiagnoseError::NoFailure(Word::Pass))
-    ));
-    assert!(matches!(
-        why(TRIALS, &scenario, 0, 1),
-        Err(DiagnoseError::NoFailure(Word::Pass))
-    ));
+    for error in [
+        shrink(TRIALS, &scenario, 0, &|_| true).err(),
+        why(TRIALS, &scenario, 0, 1).err(),
+    ] {
+        assert!(matches!(error, Some(DiagnoseError::NoFailure(Word::Pass))));
+    }
 }
 
 /// A scenario in which a restarted broker can register only once its old session has expired, which takes longer than
@@ -140,10 +142,7 @@ fn a_shrunk_failure_to_settle_passes_without_its_bug() {
         settle: original.settle,
         ..scenario
     };
-    assert_eq!(
-        run(&hurried, shrunk.seed, Wanted::default()).judgement.word,
-        Word::Inconclusive
-    );
+    assert_eq!(word(&hurried, shrunk.seed), Word::Inconclusive);
 }
 
 #[test]
@@ -158,8 +157,5 @@ fn a_missed_measure_keeps_its_load_and_its_fault() {
     } = shrink(TRIALS, &original, 0, &|count| count < 20).unwrap();
     assert_eq!((scenario.faults.len(), &scenario.producers), (1, &original.producers));
     scenario.faults.clear();
-    assert_eq!(
-        run(&scenario, shrunk.seed, Wanted::default()).judgement.word,
-        Word::Pass
-    );
+    assert_eq!(word(&scenario, shrunk.seed), Word::Pass);
 }

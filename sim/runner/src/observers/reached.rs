@@ -12,7 +12,7 @@ use broker_core::trace::{
     SharePartitionChange, SharePartitionChanged, StartCause, TransactionCause, TransactionPhase, TruncationCause,
 };
 use broker_core::types::NodeId;
-use sim_events::history::{At, Effect, Entry, Environment, SimTime, What};
+use sim_events::history::{At, Effect, Entry, Environment, Link, Observer, SimTime, Traffic, What};
 
 /// Names events with `pattern => "description",` arms. The first matching arm wins.
 macro_rules! facts {
@@ -284,28 +284,11 @@ pub struct Reached {
 pub type Order = (Option<CoveragePoint>, CoveragePoint);
 
 impl Reached {
-    /// Records an event that a node emitted.
-    pub fn event(&mut self, event: &Event) {
-        self.points.insert(CoveragePoint::Event(name(event)));
-    }
-
-    /// Records a history entry.
-    pub fn entry(&mut self, what: &What) {
-        self.points.extend(points_of_entry(what));
-    }
-
     /// Ends the trial, and records whether it exceeded its fault budget.
     pub fn finish(mut self, is_over_budget: bool) -> Reached {
         self.points
             .insert(CoveragePoint::Event(BUDGET[usize::from(is_over_budget)]));
         self
-    }
-
-    /// Records a response that reached its requester.
-    pub fn response(&mut self, response: &Response) {
-        let errors = response.errors().into_iter();
-        self.points
-            .extend(errors.map(|error| CoveragePoint::Response(response.api_key(), error)));
     }
 
     /// The distinct points reached.
@@ -318,23 +301,8 @@ impl Reached {
         self.orders.iter().map(|(order, (time, node))| (*order, *time, *node))
     }
 
-    /// Like [`Reached::event`], and also records the order.
-    pub(crate) fn event_at(&mut self, at: At, node: NodeId, event: &Event) {
-        match is_routine(event) {
-            true => self.event(event),
-            false => self.append(at, node, CoveragePoint::Event(name(event))),
-        }
-    }
-
-    /// Like [`Reached::entry`], and also records the order.
-    pub(crate) fn entry_at(&mut self, entry: &Entry) {
-        for point in points_of_entry(&entry.what) {
-            self.append(entry.at, entry.process, point);
-        }
-    }
-
-    /// Like [`Reached::response`], and also records the order at the requester.
-    pub(crate) fn response_at(&mut self, at: At, requester: NodeId, response: &Response) {
+    /// Records a response that reached its requester.
+    fn response(&mut self, at: At, requester: NodeId, response: &Response) {
         for error in response.errors() {
             self.append(at, requester, CoveragePoint::Response(response.api_key(), error));
         }
@@ -344,6 +312,28 @@ impl Reached {
         self.points.insert(point);
         let previous = self.latest.insert(node, point);
         self.orders.entry((previous, point)).or_insert((at.time, node));
+    }
+}
+
+impl Observer for Reached {
+    fn event(&mut self, at: At, node: NodeId, event: &Event) {
+        let point = CoveragePoint::Event(name(event));
+        match is_routine(event) {
+            true => _ = self.points.insert(point),
+            false => self.append(at, node, point),
+        }
+    }
+
+    fn entry(&mut self, entry: &Entry) {
+        for point in points_of_entry(&entry.what) {
+            self.append(entry.at, entry.process, point);
+        }
+    }
+
+    fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
+        if let Traffic::Returned(_, response) = traffic {
+            self.response(at, link.client, response);
+        }
     }
 }
 
@@ -405,18 +395,17 @@ mod tests {
                 records: 1,
             })
         };
+        let (at, node) = (At::default(), NodeId(1));
         let (mut first, mut second) = (Reached::default(), Reached::default());
-        first.event(&sent(1));
-        first.event(&sent(1));
-        second.event(&sent(1));
-        second.event(&sent(2));
-        second.event(&Event::LogCleaned(LogCleaned {
-            partition,
-            end: Offset(5),
-        }));
+        first.event(at, node, &sent(1));
+        first.event(at, node, &sent(1));
+        second.event(at, node, &sent(1));
+        second.event(at, node, &sent(2));
+        let end = Offset(5);
+        second.event(at, node, &Event::LogCleaned(LogCleaned { partition, end }));
         let refusal = |error| Response::from(HeartbeatResponse { error });
-        second.response(&refusal(ErrorCode::None));
-        second.response(&refusal(ErrorCode::RebalanceInProgress));
+        second.response(at, node, &refusal(ErrorCode::None));
+        second.response(at, node, &refusal(ErrorCode::RebalanceInProgress));
         let mut reach = Coverage::default();
         reach.add(&first);
         reach.add(&second);

@@ -216,9 +216,7 @@ impl Store {
     /// Creates the hidden folder in which a trial's files are gathered until they are complete.
     pub fn scratch(&self, scenario: &Scenario, seed: u64) -> Result<PathBuf, KeepError> {
         let parent = self.folder()?.join(escape::relative_path(&scenario.name));
-        let unfinished = parent.join(format!(".{seed}.{}.part", std::process::id()));
-        fs::create_dir_all(&unfinished).map_err(KeepError::at(&unfinished))?;
-        Ok(unfinished)
+        scratch_beside(&parent.join(seed.to_string()))
     }
 
     /// Adds the standard files to a scratch folder, and renames it to its final name.
@@ -230,12 +228,8 @@ impl Store {
         with_plots: bool,
     ) -> Result<PathBuf, KeepError> {
         let folder = unfinished.with_file_name(outcome.seed.to_string());
-        let written = write(
-            unfinished,
-            &scenario.case(outcome.seed),
-            outcome,
-            with_plots && self.has_plots,
-        );
+        let with_plots = with_plots && self.has_plots;
+        let written = write(unfinished, &scenario.case(outcome.seed), outcome, with_plots);
         commit(written, unfinished, &folder)?;
         Ok(folder)
     }
@@ -304,11 +298,8 @@ fn gather<'a>(scenario: &'a Scenario, finished: &'a Finished, unfinished: &Path)
 /// Atomically copies a kept trial's files to `folder`. Files that Trial wrote there earlier are replaced.
 pub fn copy_trial(kept: &Path, folder: &Path) -> Result<(), KeepError> {
     let unfinished = scratch_beside(folder)?;
-    commit(
-        copy_files(kept, &unfinished).map_err(KeepError::at(folder)),
-        &unfinished,
-        folder,
-    )
+    let written = copy_files(kept, &unfinished).map_err(KeepError::at(folder));
+    commit(written, &unfinished, folder)
 }
 
 /// Copies the regular files and folders below `from`.

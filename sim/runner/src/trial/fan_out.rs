@@ -206,29 +206,3 @@ impl Observer for FanOut {
         self.checks.is_settled(now)
     }
 }
-
-impl Observer for UserCheckRunner {
-    fn event(&mut self, _at: At, _node: NodeId, event: &Event) {
-        UserCheckRunner::event(self, event);
-    }
-
-    fn entry(&mut self, entry: &Entry) {
-        UserCheckRunner::entry(self, entry);
-    }
-}
-
-impl Observer for Reached {
-    fn event(&mut self, at: At, node: NodeId, event: &Event) {
-        self.event_at(at, node, event);
-    }
-
-    fn entry(&mut self, entry: &Entry) {
-        self.entry_at(entry);
-    }
-
-    fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
-        if let Traffic::Returned(_, response) = traffic {
-            self.response_at(at, link.client, response);
-        }
-    }
-}

@@ -24,7 +24,7 @@ use sim_world::world::{self, End, Report, Setup};
 use crate::follow::with_logged;
 use crate::observers::causes::Causes;
 use crate::observers::journey::{Journey, JourneyStep, NoSuchRecord, RecordSelector};
-use crate::observers::metrics::{Conditions, Gatherer, Length, Metrics, SendTimes, Series, Stopwatch, objective};
+use crate::observers::metrics::{BUCKET, Conditions, Gatherer, Length, SendTimes, Series, Stopwatch, objective};
 use crate::observers::observation::Observation;
 use crate::observers::reached::Reached;
 use crate::observers::timeline::{self, Recorder};
@@ -538,7 +538,7 @@ fn observers(scenario: &Scenario, user: UserCode<'_>, names: SortedMap<NodeId, S
         reached: options.reached.then(Reached::default),
         timeline: (options.record && options.timeline).then(|| Recorder::new(names.clone(), scenario)),
         metrics: has_figures(scenario, options).then(|| {
-            Gatherer::new(Metrics::BUCKET, clients)
+            Gatherer::new(BUCKET, clients)
                 .with_names(names)
                 .with_zones(zones)
                 .with_details(options.record, &scenario.measures)
@@ -579,11 +579,8 @@ fn simulate(
     if !scenario.is_judged_from_wire() {
         return world::run(setup, programs, observers);
     }
-    let (report, observers) = world::run(
-        setup,
-        programs,
-        FromWire::new(observers, scenario.cluster.first_client()),
-    );
+    let observers = FromWire::new(observers, scenario.cluster.first_client());
+    let (report, observers) = world::run(setup, programs, observers);
     (report, observers.finish())
 }
 

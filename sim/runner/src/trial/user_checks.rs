@@ -7,7 +7,7 @@ use broker_core::sorted::SortedMap;
 use broker_core::trace;
 use broker_core::types::NodeId;
 use sim_events::checks::{Check, Finding, Findings, Ruling};
-use sim_events::history::{At, Entry, Environment, What};
+use sim_events::history::{At, Entry, Environment, Observer, What};
 use sim_world::panics::{self, Panic};
 
 use crate::trace::{Event, History};
@@ -85,34 +85,6 @@ impl UserCheckRunner {
         }
     }
 
-    pub(crate) fn event(&mut self, event: &trace::Event) {
-        if let (Some(history), trace::Event::TopicCreated(trace::TopicCreated { name, topic, .. })) =
-            (&mut self.history, event)
-        {
-            history.name_topic(*topic, &name.0);
-        }
-    }
-
-    pub(crate) fn entry(&mut self, entry: &Entry) {
-        self.last = entry.at;
-        if let What::Environment(Environment::Panicked {
-            place: location,
-            message,
-        }) = &entry.what
-        {
-            self.panicked(entry, location, message);
-        }
-        // Hide Trial's internal clients and details from the user's checks.
-        let is_ours = |name: &String| name == "probe" || name == "admin";
-        let is_detail = matches!(&entry.what, What::Environment(what) if what.is_detail());
-        if is_detail || matches!(entry.what, What::Exchange(_)) || self.names.get(&entry.process).is_some_and(is_ours) {
-            return;
-        }
-        for entry in entry.split_sends() {
-            self.line(&entry);
-        }
-    }
-
     /// Adds a history entry, which concerns at most one send, and checks the invariants.
     fn line(&mut self, entry: &Entry) {
         let Some(history) = &mut self.history else {
@@ -158,6 +130,36 @@ impl UserCheckRunner {
     fn panicked(&mut self, entry: &Entry, location: &str, message: &str) {
         let program = self.names.get(&entry.process).map_or("a program", String::as_str);
         self.findings.push(panic_finding(program, location, message, entry.at));
+    }
+}
+
+impl Observer for UserCheckRunner {
+    fn event(&mut self, _at: At, _node: NodeId, event: &trace::Event) {
+        if let (Some(history), trace::Event::TopicCreated(trace::TopicCreated { name, topic, .. })) =
+            (&mut self.history, event)
+        {
+            history.name_topic(*topic, &name.0);
+        }
+    }
+
+    fn entry(&mut self, entry: &Entry) {
+        self.last = entry.at;
+        if let What::Environment(Environment::Panicked {
+            place: location,
+            message,
+        }) = &entry.what
+        {
+            self.panicked(entry, location, message);
+        }
+        // Hide Trial's internal clients and details from the user's checks.
+        let is_ours = |name: &String| name == "probe" || name == "admin";
+        let is_detail = matches!(&entry.what, What::Environment(what) if what.is_detail());
+        if is_detail || matches!(entry.what, What::Exchange(_)) || self.names.get(&entry.process).is_some_and(is_ours) {
+            return;
+        }
+        for entry in entry.split_sends() {
+            self.line(&entry);
+        }
     }
 }
 

@@ -158,64 +158,33 @@ mod tests {
             until: Some(later),
             on_event: true,
         };
-        // Each row has the wait condition, what happens, and whether the driver is then ready.
-        type Act = fn(&mut Drivers);
-        let rows: [(&str, WaitFor, Act, bool); 9] = [
-            (
-                "its time",
-                WaitFor::until(later),
-                |drivers| assert!(drivers.fire_timer(1, SimTime(5))),
-                true,
-            ),
-            (
-                "another time",
-                WaitFor::until(later),
-                |drivers| assert!(!drivers.fire_timer(1, SimTime(4))),
-                false,
-            ),
-            (
-                "news, but it waits for a time",
-                WaitFor::until(later),
-                |drivers| drivers.notify(1),
-                false,
-            ),
-            ("news", notify, |drivers| drivers.notify(1), true),
-            ("news for all", both, Drivers::notify_all, true),
-            ("news of another", notify, |drivers| drivers.notify(0), false),
-            (
-                "news, but it has ended",
-                WaitFor::END,
-                |drivers| drivers.notify(1),
-                false,
-            ),
-            (
-                "news, but it is still",
-                notify,
-                |drivers| {
-                    drivers.pause(1);
-                    drivers.notify(1);
-                },
-                false,
-            ),
-            (
-                "news, but it was killed",
-                notify,
-                |drivers| {
-                    drivers.notify(1);
-                    drivers.kill(1);
-                },
-                false,
-            ),
-        ];
-        for (name, pause, act, is_ready) in rows {
-            let mut drivers = one(pause);
-            act(&mut drivers);
-            check_ready(&mut drivers, is_ready, name);
-        }
+        let timer = WaitFor::until(later);
+        let fires = |drivers: &mut Drivers| assert!(drivers.fire_timer(1, later));
+        let misfires = |drivers: &mut Drivers| assert!(!drivers.fire_timer(1, SimTime(4)));
+        let news = |drivers: &mut Drivers| drivers.notify(1);
+        check_ready("its time", timer, fires, true);
+        check_ready("another time", timer, misfires, false);
+        check_ready("news, but it waits for a time", timer, news, false);
+        check_ready("news", notify, news, true);
+        check_ready("news for all", both, Drivers::notify_all, true);
+        check_ready("news of another", notify, |drivers| drivers.notify(0), false);
+        check_ready("news, but it has ended", WaitFor::END, news, false);
+        let paused = |drivers: &mut Drivers| {
+            drivers.pause(1);
+            drivers.notify(1);
+        };
+        check_ready("news, but it is still", notify, paused, false);
+        let killed = |drivers: &mut Drivers| {
+            drivers.notify(1);
+            drivers.kill(1);
+        };
+        check_ready("news, but it was killed", notify, killed, false);
     }
 
-    /// Asserts that the driver is queued exactly once if `is_ready`, and otherwise not at all.
-    fn check_ready(drivers: &mut Drivers, is_ready: bool, name: &str) {
+    /// Asserts that after `act`, a waiting driver is queued exactly once if `is_ready`, and otherwise not at all.
+    fn check_ready(name: &str, pause: WaitFor, act: impl FnOnce(&mut Drivers), is_ready: bool) {
+        let mut drivers = one(pause);
+        act(&mut drivers);
         let next = drivers.next().map(|(_, running)| running.is_due = false);
         assert_eq!(next.is_some(), is_ready, "{name}");
         assert!(drivers.next().is_none(), "{name}: twice");

@@ -127,11 +127,8 @@ fn names_are_paths_below_the_scenarios() {
     }
     let names = |paths: &[&str]| -> Vec<String> {
         let paths: Vec<PathBuf> = paths.iter().map(|path| folder.join(path)).collect();
-        find(&paths)
-            .expect("found")
-            .into_iter()
-            .map(|found| found.name)
-            .collect()
+        let found = find(&paths).expect("found");
+        found.into_iter().map(|found| found.name).collect()
     };
     assert_eq!(names(&["suite"]), ["a/one", "two"]);
     assert_eq!(names(&["suite/scenarios/a"]), ["a/one"]);

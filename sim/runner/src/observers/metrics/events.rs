@@ -10,7 +10,7 @@ use sim_events::history::{
 use sim_scenario::scenario::measures::Quantity;
 
 use super::steps::Steps;
-use super::{Gatherer, Metrics};
+use super::{Gatherer, MAX_BUCKETS};
 
 impl Gatherer {
     pub fn wants_stored(&self) -> bool {
@@ -54,7 +54,7 @@ impl Gatherer {
         let Some(width) = &mut self.hardware_bucket else {
             return time;
         };
-        while time.0 > *width * Metrics::MAX_BUCKETS as u64 {
+        while time.0 > *width * MAX_BUCKETS as u64 {
             *width *= 2;
         }
         SimTime(time.0.next_multiple_of(*width))

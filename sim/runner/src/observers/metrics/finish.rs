@@ -18,7 +18,7 @@ use super::exact::{Exact, curve_kind_of};
 use super::groups::programs;
 use super::readers::{Position, Readers};
 use super::steps::{MILLISECOND, Steps};
-use super::{Conditions, Gatherer, Metrics, Series, Times};
+use super::{Conditions, Gatherer, MAX_BUCKETS, Series, Times};
 
 impl Gatherer {
     /// Returns the series of a trial that ended at `end`, which must not be before its last event. `times` has the
@@ -26,7 +26,7 @@ impl Gatherer {
     pub fn finish(mut self, model: View<'_>, conditions: Conditions, end: SimTime, times: Times) -> Series {
         let logs = model.logs();
         let drawn_until = if self.is_drawn { end } else { SimTime(0) };
-        let buckets = Buckets::covering(drawn_until, self.interval, Metrics::MAX_BUCKETS);
+        let buckets = Buckets::covering(drawn_until, self.interval, MAX_BUCKETS);
         let mut exact = Exact {
             end,
             interval: self.interval,
@@ -261,7 +261,7 @@ impl Series {
     /// series were built.
     pub(super) fn redraw_useful_work(&mut self) {
         let Some(exact) = &self.times.exact else { return };
-        let buckets = Buckets::covering(exact.end, exact.interval, Metrics::MAX_BUCKETS);
+        let buckets = Buckets::covering(exact.end, exact.interval, MAX_BUCKETS);
         self.operations.useful_throughput = useful_rates(exact, buckets);
         self.operations.useful_range = buckets.ranges(|parts| useful_rates(exact, parts));
     }

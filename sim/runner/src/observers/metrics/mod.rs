@@ -46,7 +46,6 @@ mod samples;
 mod send_times;
 mod sends;
 mod share;
-mod standalone;
 mod start_up;
 mod stride;
 mod times;
@@ -68,10 +67,14 @@ use requests::Requests;
 pub(crate) use send_times::SendTimes;
 use sends::Sends;
 use share::ShareGroup;
-pub use standalone::{Metrics, Timer};
 use steps::Steps;
 pub use times::Times;
 pub(crate) use times::{Longest, Stopwatch, Waits};
+
+/// The initial bucket width.
+pub(crate) const BUCKET: Duration = Duration::from_millis(500);
+/// The maximum number of buckets, which is as many as a plot can show.
+const MAX_BUCKETS: usize = 400;
 
 /// Gathers the series of one trial. It sees each event before the model does.
 #[derive(Default)]
@@ -110,7 +113,7 @@ pub(crate) struct Gatherer {
     healed: Option<SimTime>,
 }
 
-/// The series that [`Metrics`] gathered, in the units of the run record.
+/// The series of a finished trial, in the units of the run record.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Series {
     /// The width of a bucket in seconds.
@@ -145,7 +148,7 @@ pub struct Series {
     pub strides: SortedMap<String, u64>,
     /// The measure `offset_lag` in each bucket, by group or consumers.
     pub offset_lags: SortedMap<String, Vec<u64>>,
-    /// The load and faults that the trial was subjected to. [`Metrics::finish`] leaves this empty.
+    /// The load and faults that the trial was subjected to.
     pub conditions: Conditions,
 }
 

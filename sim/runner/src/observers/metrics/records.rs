@@ -9,7 +9,7 @@ use sim_scenario::scenario::measures::Quantity;
 
 use super::exact::{Consumption, Exact};
 use super::steps::{SECOND, Steps};
-use super::{Metrics, Series};
+use super::{MAX_BUCKETS, Series};
 
 impl Series {
     /// Whether some reader does not report its work, so that [`Series::add_records`] needs the list of sends.
@@ -64,7 +64,7 @@ impl Series {
     pub(crate) fn delay_series(&self) -> Vec<DelaySeries> {
         let exact = self.exact();
         let seconds = self.healed_at.unwrap_or(exact.end.seconds()).ceil() as usize;
-        let width = seconds.div_ceil(Metrics::MAX_BUCKETS).max(1);
+        let width = seconds.div_ceil(MAX_BUCKETS).max(1);
         let mut all = Vec::new();
         for (name, reader) in &exact.records.readers {
             for (topic, delays) in &reader.delays {

@@ -128,14 +128,6 @@ pub fn offered(scenario: &Scenario, from: Duration, until: Duration) -> f64 {
     records / (until - from).as_secs_f64()
 }
 
-/// The capacity data point for a trial of this scenario. The outcome must have a run record.
-///
-/// # Panics
-/// If the outcome has no run record.
-pub fn point(scenario: &Scenario, outcome: &Outcome) -> Point {
-    assess(scenario, outcome).point
-}
-
 /// The assessment of a design at one rate.
 pub struct Assessment {
     pub point: Point,

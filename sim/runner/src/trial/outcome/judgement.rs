@@ -238,6 +238,12 @@ mod tests {
 
     use super::*;
 
+    const EXPECTS_LOSS: &str = "expect = ['lost-write']";
+    const EXPECTS_TWO: &str = "expect = ['duplicate']\nat_least = { duplicate = 2 }";
+    const ONLY_DUPLICATES: &str = "expect = ['duplicate']\nforbid = ['lost-write']";
+    const AT_MOST_ONE: &str = "at_most = { duplicate = 1 }";
+    const AT_LEAST_TWO: &str = "at_least = { duplicate = 2 }";
+
     /// Test cases: scenario text, findings (in brackets if the contract allows them), why the trial ended early, and
     /// the expected verdict.
     const JUDGED: &[(&str, &str, &str, Word)] = &[
@@ -251,80 +257,30 @@ mod tests {
         ("expect = [\"isr-member-lacks-committed\"]", "R3", "", Word::Found),
         ("expect = [\"isr-member-lacks-committed\"]", "R6", "", Word::Violation),
         ("at_most = { livelock = 1 }", "[L11] [L11]", "", Word::Missed),
-        ("expect = [\"lost-write\"]", "", "", Word::Pass),
-        ("expect = [\"lost-write\"]", "[duplicate]", "", Word::Allowed),
-        ("expect = [\"lost-write\"]", "lost-write", "", Word::Found),
-        ("expect = [\"lost-write\"]", "[lost-write] [duplicate]", "", Word::Found),
-        ("expect = [\"lost-write\"]", "lost-write duplicate", "", Word::Violation),
-        (
-            "expect = [\"lost-write\"]",
-            "[lost-write]",
-            "a limit",
-            Word::Inconclusive,
-        ),
+        (EXPECTS_LOSS, "", "", Word::Pass),
+        (EXPECTS_LOSS, "[duplicate]", "", Word::Allowed),
+        (EXPECTS_LOSS, "lost-write", "", Word::Found),
+        (EXPECTS_LOSS, "[lost-write] [duplicate]", "", Word::Found),
+        (EXPECTS_LOSS, "lost-write duplicate", "", Word::Violation),
+        (EXPECTS_LOSS, "[lost-write]", "a limit", Word::Inconclusive),
         ("forbid = [\"lost-write\"]", "[duplicate]", "", Word::Allowed),
         ("forbid = [\"lost-write\"]", "[lost-write]", "", Word::Violation),
         ("forbid = [\"lost-write\"]", "[lost-write]", "a limit", Word::Violation),
-        (
-            "expect = [\"duplicate\"]\nforbid = [\"lost-write\"]",
-            "[duplicate] [lost-write]",
-            "",
-            Word::Violation,
-        ),
-        (
-            "expect = [\"duplicate\"]\nforbid = [\"lost-write\"]",
-            "[duplicate]",
-            "",
-            Word::Found,
-        ),
-        ("at_most = { duplicate = 1 }", "[duplicate]", "", Word::Allowed),
-        (
-            "at_most = { duplicate = 1 }",
-            "[duplicate] [duplicate]",
-            "",
-            Word::Missed,
-        ),
-        (
-            "at_most = { duplicate = 1 }",
-            "[duplicate] [duplicate]",
-            "a limit",
-            Word::Missed,
-        ),
-        ("at_most = { duplicate = 1 }", "duplicate", "", Word::Violation),
-        (
-            "at_most = { duplicate = 1 }",
-            "duplicate [duplicate]",
-            "",
-            Word::Violation,
-        ),
-        (
-            "at_least = { duplicate = 2 }",
-            "[duplicate] [duplicate]",
-            "",
-            Word::Allowed,
-        ),
-        ("at_least = { duplicate = 2 }", "[duplicate]", "", Word::Missed),
-        ("at_least = { duplicate = 2 }", "", "", Word::Missed),
+        (ONLY_DUPLICATES, "[duplicate] [lost-write]", "", Word::Violation),
+        (ONLY_DUPLICATES, "[duplicate]", "", Word::Found),
+        (AT_MOST_ONE, "[duplicate]", "", Word::Allowed),
+        (AT_MOST_ONE, "[duplicate] [duplicate]", "", Word::Missed),
+        (AT_MOST_ONE, "[duplicate] [duplicate]", "a limit", Word::Missed),
+        (AT_MOST_ONE, "duplicate", "", Word::Violation),
+        (AT_MOST_ONE, "duplicate [duplicate]", "", Word::Violation),
+        (AT_LEAST_TWO, "[duplicate] [duplicate]", "", Word::Allowed),
+        (AT_LEAST_TWO, "[duplicate]", "", Word::Missed),
+        (AT_LEAST_TWO, "", "", Word::Missed),
         // The second duplicate might have occurred had the trial not ended early.
-        (
-            "at_least = { duplicate = 2 }",
-            "[duplicate]",
-            "a limit",
-            Word::Inconclusive,
-        ),
+        (AT_LEAST_TWO, "[duplicate]", "a limit", Word::Inconclusive),
         ("at_least = { duplicate = 1 }", "lost-write", "", Word::Violation),
-        (
-            "expect = [\"duplicate\"]\nat_least = { duplicate = 2 }",
-            "duplicate [duplicate]",
-            "",
-            Word::Found,
-        ),
-        (
-            "expect = [\"duplicate\"]\nat_least = { duplicate = 2 }",
-            "duplicate",
-            "",
-            Word::Missed,
-        ),
+        (EXPECTS_TWO, "duplicate [duplicate]", "", Word::Found),
+        (EXPECTS_TWO, "duplicate", "", Word::Missed),
     ];
 
     #[test]
@@ -333,7 +289,7 @@ mod tests {
         let scenario = parse("s", "s.toml", text).expect("a scenario").scenario;
         let mut findings = Findings::default();
         for _ in 0..1_001 {
-            findings.add(finding(Check::Duplicate, Ruling::Allowed("a clause".to_owned())));
+            findings.add(finding_at(0, Check::Duplicate, Ruling::Allowed("a clause".to_owned())));
         }
         let judgement = Judgement::of(&scenario, &findings, &Verdict::Pass, &[]);
         assert_eq!(judgement.signature.as_deref(), Some("at_most: duplicate"));
@@ -354,14 +310,7 @@ mod tests {
             (Check::R3, 5),
             (Check::Duplicate, 2),
         ] {
-            let at = At {
-                step,
-                time: SimTime(step),
-            };
-            findings.add(Finding {
-                at,
-                ..finding(check, Ruling::Violation)
-            });
+            findings.add(finding_at(step, check, Ruling::Violation));
         }
         let judgement = Judgement::of(&scenario, &findings, &Verdict::of(&findings, None), &[]);
         assert_eq!(judgement.signature.as_deref(), Some("R3: a shape"));
@@ -370,32 +319,26 @@ mod tests {
     #[test]
     fn a_program_is_blamed_only_for_what_precedes_a_defect_of_the_model() {
         let scenario = parse("s", "s.toml", "topics = [{ name = 'orders' }]").unwrap().scenario;
-        let at = |step| At {
-            step,
-            time: SimTime(step),
-        };
         for (lost_at, word) in [(4, Word::Violation), (5, Word::Inconclusive), (6, Word::Inconclusive)] {
             let mut findings = Findings::default();
-            let defect = finding(Check::R8, Ruling::Unknown(sim_check::MODEL_DEFECT.to_owned()));
-            findings.add(Finding { at: at(5), ..defect });
-            findings.add(Finding {
-                at: at(lost_at),
-                ..finding(Check::MissingOutput, Ruling::Violation)
-            });
+            let defect = Ruling::Unknown(sim_check::MODEL_DEFECT.to_owned());
+            findings.add(finding_at(5, Check::R8, defect));
+            findings.add(finding_at(lost_at, Check::MissingOutput, Ruling::Violation));
             let judgement = Judgement::of(&scenario, &findings, &Verdict::of(&findings, None), &[]);
             assert_eq!(judgement.word, word);
             assert_eq!(judgement.is_model_defect(), word == Word::Inconclusive);
         }
     }
 
-    fn finding(check: Check, ruling: Ruling) -> Finding {
+    fn finding_at(step: u64, check: Check, ruling: Ruling) -> Finding {
+        let time = SimTime(step);
         Finding {
             check,
             ruling,
             clause: None,
             shape: "a shape".to_owned(),
             evidence: "evidence".to_owned(),
-            at: At::default(),
+            at: At { step, time },
             witness: Vec::new(),
         }
     }
@@ -412,7 +355,7 @@ mod tests {
                     false => Ruling::Violation,
                 };
                 let check = Check::from_name(name.trim_matches(['[', ']'])).expect("a check");
-                findings.add(finding(check, ruling));
+                findings.add(finding_at(0, check, ruling));
             }
             let verdict = Verdict::of(&findings, Some((*end).to_owned()).filter(|end| !end.is_empty()));
             let judgement = Judgement::of(&scenario, &findings, &verdict, &[]);

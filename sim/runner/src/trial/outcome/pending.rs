@@ -410,7 +410,7 @@ impl PendingHarm<'_> {
 }
 
 /// Whether a limit is on one of these counts, or on a check that explains one.
-fn is_on(limit: &Limit, counts: &[Count]) -> bool {
+pub(super) fn is_on(limit: &Limit, counts: &[Count]) -> bool {
     match limit.on {
         Limited::Count(count) => counts.contains(&count),
         Limited::Check(check) => counts.iter().any(|count| count.checks().contains(&check.id())),

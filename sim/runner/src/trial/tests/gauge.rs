@@ -13,15 +13,11 @@ fn a_trial_that_is_watched_is_the_same_and_one_that_is_cut_off_ends() {
                 producers = [{ name = \"app\", topic = \"orders\", rate = 500 }]";
     let scenario = parse("s", "s.toml", text).expect("it is right").scenario;
     let watched = |gauge| {
-        let gauge = Some(gauge);
-        run(
-            &scenario,
-            1,
-            Wanted {
-                gauge,
-                ..Wanted::default()
-            },
-        )
+        let wanted = Wanted {
+            gauge: Some(gauge),
+            ..Wanted::default()
+        };
+        run(&scenario, 1, wanted)
     };
     let alone = run(&scenario, 1, Wanted::default());
     let gauge = Gauge::default();

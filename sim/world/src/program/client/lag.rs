@@ -241,6 +241,11 @@ mod tests {
     }
     const TOPIC: TopicId = TopicId(100);
 
+    fn probe_of(brokers: &[NodeId]) -> LagProbe {
+        let (brokers, random) = (address::bootstrap(brokers.iter().copied()), Random::new(1, "lag probe"));
+        LagProbe::new(START, "orders".into(), "billing".into(), brokers, random)
+    }
+
     /// Responds to every request of a measurement. The two partitions end at 500 and 30, and the first has offset 100
     /// committed.
     fn respond(probe: &mut LagProbe, now: Instant, coordinator: Option<NodeId>) -> u32 {
@@ -282,11 +287,8 @@ mod tests {
                 }
                 Request::OffsetFetch(_) => {
                     let committed = OffsetAndMetadata::at(Offset(100));
-                    let (error, partitions) = (
-                        ErrorCode::None,
-                        vec![(partition(0), Some(committed)), (partition(1), None)],
-                    );
-                    OffsetFetchResponse::of(error, partitions).into()
+                    let partitions = vec![(partition(0), Some(committed)), (partition(1), None)];
+                    OffsetFetchResponse::of(ErrorCode::None, partitions).into()
                 }
                 Request::ListOffsets(body) => {
                     let responses = body
@@ -311,13 +313,7 @@ mod tests {
 
     #[test]
     fn it_knows_the_partition_that_is_furthest_behind() {
-        let mut probe = LagProbe::new(
-            START,
-            "orders".into(),
-            "billing".into(),
-            address::bootstrap([NodeId(1), NodeId(2)]),
-            Random::new(1, "lag probe"),
-        );
+        let mut probe = probe_of(&[NodeId(1), NodeId(2)]);
         assert_eq!(probe.deadline(), Some(START));
         probe.handle(at(START), Input::Wake);
         assert_eq!(
@@ -330,13 +326,7 @@ mod tests {
 
     #[test]
     fn a_look_that_fails_leaves_what_was_known_and_is_tried_again() {
-        let mut probe = LagProbe::new(
-            START,
-            "orders".into(),
-            "billing".into(),
-            address::bootstrap([NodeId(1)]),
-            Random::new(1, "lag probe"),
-        );
+        let mut probe = probe_of(&[NodeId(1)]);
         probe.lag = 7;
         probe.handle(at(START), Input::Wake);
         assert_eq!(respond(&mut probe, START, None), 2);

@@ -20,6 +20,14 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
+impl Disk {
+    /// Starts a sync and completes it.
+    fn sync_now(&mut self, file: FileName) {
+        let (point, _) = self.sync(file);
+        self.done(file, point);
+    }
+}
+
 fn name(file: u8) -> FileName {
     match file {
         0 => FileName::QuorumState,
@@ -39,8 +47,7 @@ fn a_link_survives_a_power_loss_once_it_is_synced() {
     disk.link(name(1), synced);
     disk.link(name(1), unsynced);
     disk.remove(name(1));
-    let (point, _) = disk.sync(synced);
-    disk.done(synced, point);
+    disk.sync_now(synced);
     disk.lose_power(&mut Random::new(1, "link"));
     assert_eq!(disk.list(), [(synced, 700)]);
     assert_eq!(disk.size(), 700);
@@ -94,8 +101,7 @@ fn outcomes(prepare: impl Fn(&mut Disk)) -> std::collections::BTreeSet<Option<Ve
 
 fn write_synced(disk: &mut Disk, bytes: &[u8]) {
     disk.write(FILE, 0, bytes.to_vec().into());
-    let (point, _) = disk.sync(FILE);
-    disk.done(FILE, point);
+    disk.sync_now(FILE);
 }
 
 #[test]
@@ -149,8 +155,7 @@ fn a_truncation_is_durable_only_after_the_next_sync() {
             write_synced(disk, b"0123456789");
             disk.truncate(FILE, 4);
             if synced {
-                let (point, _) = disk.sync(FILE);
-                disk.done(FILE, point);
+                disk.sync_now(FILE);
             }
         })
     };
@@ -168,8 +173,7 @@ fn a_removal_may_be_undone_until_a_file_of_its_folder_is_synced() {
             write_synced(disk, b"here");
             disk.remove(FILE);
             if let Some(other) = synced {
-                let (point, _) = disk.sync(other);
-                disk.done(other, point);
+                disk.sync_now(other);
             }
         })
     };
@@ -184,8 +188,7 @@ fn a_new_file_may_be_missing_until_a_later_file_of_its_folder_is_synced() {
     let written = |synced: FileName| {
         outcomes(move |disk| {
             disk.write(FILE, 0, Bytes::from_static(b"new"));
-            let (point, _) = disk.sync(synced);
-            disk.done(synced, point);
+            disk.sync_now(synced);
         })
     };
     let (empty, full) = (Some(Vec::new()), Some(b"new".to_vec()));
@@ -232,8 +235,7 @@ fn damage_is_seen_and_stays() {
         let batch = builder.build().bytes().clone();
         disk.write(file, 0, batch.clone());
         if synced {
-            let (point, _) = disk.sync(file);
-            disk.done(file, point);
+            disk.sync_now(file);
         }
         let mut random = Random::new(1, "damage");
         assert_eq!(disk.damage(&mut random), [(partition, Offset(0))]);
@@ -334,19 +336,16 @@ fn a_log_is_durable_as_far_as_its_files_are_synced() {
         "it covers what came before it"
     );
 
-    let (point, _) = disk.sync(segment(0));
-    disk.done(segment(0), point);
+    disk.sync_now(segment(0));
     disk.truncate(segment(0), 8);
     disk.write(segment(3), 0, batch(3));
-    let (point, _) = disk.sync(segment(3));
-    disk.done(segment(3), point);
+    disk.sync_now(segment(3));
     assert_eq!(
         (unsynced(&disk, 3), unsynced(&disk, 5)),
         (None, Some(3)),
         "the cut may come back"
     );
-    let (point, _) = disk.sync(segment(0));
-    disk.done(segment(0), point);
+    disk.sync_now(segment(0));
     assert_eq!(unsynced(&disk, 5), None);
 
     disk.replace(segment(0), batch(0));

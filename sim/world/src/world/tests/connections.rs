@@ -9,7 +9,7 @@ use super::*;
 /// A trial in which the first incarnation of node 1 sends a request to node 2 at 1 s.
 fn one_request() -> TestTrial {
     let mut trial = TestTrial::new(|node, run| match (node, run) {
-        (1, 0) => vec![(S, Action::Request(2, 1, 1))],
+        (1, 0) => vec![request(S, 2, 1)],
         _ => Vec::new(),
     });
     trial.scenario.duration = S * 200;
@@ -23,14 +23,11 @@ fn millis(result: &TestResult, node: u32, what: &str) -> u64 {
 
 #[test]
 fn a_connection_takes_a_round_trip_and_the_next_request_none() {
-    let result = TestTrial::new(|node, _| match node {
-        1 => vec![
-            (MS * 100, Action::Request(2, 1, 1)),
-            (MS * 101, Action::Request(2, 2, 1)),
-            (MS * 200, Action::Request(2, 3, 1)),
-        ],
-        _ => Vec::new(),
-    })
+    let result = TestTrial::on_node_1(vec![
+        request(MS * 100, 2, 1),
+        request(MS * 101, 2, 2),
+        request(MS * 200, 2, 3),
+    ])
     .run();
     assert_eq!(millis(&result, 2, "request 1 from 1"), 3);
     assert_eq!(
@@ -50,7 +47,7 @@ fn a_syn_that_is_lost_goes_out_again() {
         for fault in [isolation(), PowerLoss(Target::Broker(2)).into()] {
             let result = one_request().fault(MS * 500, Some(S + silent), fault).run();
             assert_eq!(millis(&result, 2, "request 1 from 1"), arrives, "{silent:?}");
-            assert!(result.events(1, Duration::ZERO, FOREVER).contains(&"response 1 from 2"));
+            assert!(result.all_events(1).contains(&"response 1 from 2"));
         }
     }
     let result = one_request().fault(MS * 500, Some(S * 190), isolation()).run();
@@ -100,15 +97,8 @@ fn a_process_that_ends_meanwhile_takes_its_connections_along() {
 fn a_connection_to_where_nobody_listens_is_refused() {
     // The puppets know an endpoint of node 15, and none of node 77.
     for absent in [15, 77] {
-        let nobody = TestTrial::new(move |node, _| match node {
-            1 => vec![
-                (MS * 100, Action::Request(absent, 1, 1)),
-                (MS * 200, Action::Request(2, 2, 1)),
-            ],
-            _ => Vec::new(),
-        })
-        .run();
-        let events = nobody.events(1, Duration::ZERO, FOREVER);
+        let nobody = TestTrial::on_node_1(vec![request(MS * 100, absent, 1), request(MS * 200, 2, 2)]).run();
+        let events = nobody.all_events(1);
         let sends = [format!("sends 1 to {absent}"), format!("unreachable {absent}")];
         assert_eq!(events, [&*sends[0], &*sends[1], "sends 2 to 2", "response 2 from 2"]);
     }
@@ -116,33 +106,27 @@ fn a_connection_to_where_nobody_listens_is_refused() {
 
 #[test]
 fn a_client_that_gives_up_meanwhile_sends_nothing() {
-    let result = TestTrial::new(|node, _| match node {
-        1 => vec![
-            (MS * 100, Action::Request(2, 1, 1)),
-            (MS * 101, Action::Disconnect(2)),
-            (MS * 300, Action::Request(2, 2, 1)),
-        ],
-        _ => Vec::new(),
-    })
+    let result = TestTrial::on_node_1(vec![
+        request(MS * 100, 2, 1),
+        (MS * 101, Action::Disconnect(2)),
+        request(MS * 300, 2, 2),
+    ])
     .run();
-    assert_eq!(result.events(2, Duration::ZERO, FOREVER), ["request 2 from 1"]);
-    let events = result.events(1, Duration::ZERO, FOREVER);
+    assert_eq!(result.all_events(2), ["request 2 from 1"]);
+    let events = result.all_events(1);
     assert_eq!(events, ["sends 1 to 2", "sends 2 to 2", "response 2 from 2"]);
 }
 
 #[test]
 fn a_load_balancer_silently_drops_what_follows_an_idle_time() {
-    let mut trial = TestTrial::new(|node, _| match node {
-        1 => vec![
-            (S, Action::Request(2, 1, 1)),
-            (S, Action::Request(3, 2, 1)),
-            (MS * 1_900, Action::Request(2, 3, 1)),
-            (MS * 2_800, Action::Request(2, 4, 1)),
-            (MS * 2_800, Action::Request(3, 5, 1)),
-            (S * 3, Action::Disconnect(3)),
-        ],
-        _ => Vec::new(),
-    });
+    let mut trial = TestTrial::on_node_1(vec![
+        request(S, 2, 1),
+        request(S, 3, 2),
+        request(MS * 1_900, 2, 3),
+        request(MS * 2_800, 2, 4),
+        request(MS * 2_800, 3, 5),
+        (S * 3, Action::Disconnect(3)),
+    ]);
     trial.scenario.duration = S * 8;
     let (clients, idle_timeout) = (Target::Broker(1), S);
     let result = trial

@@ -81,7 +81,7 @@ fn a_power_loss_befalls_a_dead_process_too() {
 #[test]
 fn a_machine_that_halts_stays_down_until_the_heal() {
     let result = TestTrial::new(|node, run| match (node, run) {
-        (1, 0) => vec![(MS * 500, Action::Request(2, 1, 1))],
+        (1, 0) => vec![request(MS * 500, 2, 1)],
         (2, 0) => vec![(MS * 100, Action::Halt), (MS * 200, Action::Nothing)],
         (2, 1) => vec![(MS * 5, Action::Nothing)],
         _ => Vec::new(),
@@ -95,12 +95,8 @@ fn a_machine_that_halts_stays_down_until_the_heal() {
 
 #[test]
 fn runs_of_a_process_have_numbers_and_draws_of_their_own() {
-    let trial = TestTrial::new(|_, _| Vec::new()).fault(MS * 100, None, Restart(Target::Broker(2)));
+    let trial = TestTrial::idle().fault(MS * 100, None, Restart(Target::Broker(2)));
     let result = trial.run();
-    let starts = result
-        .entries
-        .iter()
-        .filter(|entry| entry.process == NodeId(2) && matches!(entry.what, What::Environment(Environment::Started)));
-    let runs: Vec<u32> = starts.map(|entry| entry.incarnation).collect();
+    let runs: Vec<u32> = result.starts(2).map(|entry| entry.incarnation).collect();
     assert_eq!(runs, [0, 1]);
 }

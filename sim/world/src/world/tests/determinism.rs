@@ -10,12 +10,8 @@ use super::*;
 fn busy() -> TestTrial {
     let mut trial = TestTrial::new(|node, run| {
         let others = [2, 3, 1][node as usize - 1];
-        let requests = (0..300).map(move |number| {
-            (
-                MS * 3 * number as u32,
-                Action::Request(others, number, 1 + node as usize),
-            )
-        });
+        let entries = 1 + node as usize;
+        let requests = (0..300).map(move |number| (MS * 3 * number as u32, Action::Request(others, number, entries)));
         let writes = (0..50).map(move |number| (MS * 17 * number, write(0, 600 + run as usize)));
         let mut script: Vec<(Duration, Action)> = requests.chain(writes).chain([(MS * 40, sync())]).collect();
         script.sort_by_key(|(time, _)| *time);
@@ -84,18 +80,8 @@ fn a_trace_has_every_event_with_the_scenarios_names() {
         .lines()
         .filter_map(|line| Some(line.split_once(" trial: ")?.1))
         .collect();
-    let steps: SortedSet<u64> = lines
-        .iter()
-        .map(|line| {
-            line.strip_prefix("step=")
-                .unwrap()
-                .split_once(' ')
-                .unwrap()
-                .0
-                .parse()
-                .unwrap()
-        })
-        .collect();
+    let step = |line: &&str| line.strip_prefix("step=")?.split_once(' ')?.0.parse().ok();
+    let steps: SortedSet<u64> = lines.iter().map(step).map(Option::unwrap).collect();
     assert_eq!(steps, (0..=result.report.events).collect(), "every step has a line");
     for words in [
         "node=broker 1 received Produce request",
@@ -137,12 +123,7 @@ fn a_removed_fault_leaves_the_rest_as_it_was() {
     };
     let late = |at| PlannedFault::once(at, None, Kill(Target::Broker(3)).into());
     let (with, without) = (quiet(vec![late(MS * 500)]), quiet(vec![]));
-    let before = |seen: &[Observation]| {
-        seen.iter()
-            .take_while(|seen| seen.time < 500_000_000)
-            .cloned()
-            .collect::<Vec<_>>()
-    };
+    let before = |seen: &[Observation]| Vec::from_iter(seen.iter().take_while(|seen| seen.time < 500_000_000).cloned());
     assert_eq!(before(&with), before(&without));
     assert_ne!(with, without);
 }
@@ -162,40 +143,16 @@ fn two_hundred_runs_leave_nothing_behind() {
 
 #[test]
 fn limits_end_a_trial_with_words() {
-    let unlimited = bare_scenario(3).limits;
-    let rows: [(Limits, &str); 4] = [
-        (
-            Limits {
-                events: 500,
-                ..unlimited.clone()
-            },
-            "more than 500 events",
-        ),
-        (
-            Limits {
-                records: 20,
-                ..unlimited.clone()
-            },
-            "more than 20 records",
-        ),
-        (
-            Limits {
-                sim_time: MS * 300,
-                ..unlimited.clone()
-            },
-            "more than 300ms of simulated time",
-        ),
-        (
-            Limits {
-                memory: 10_000,
-                ..unlimited
-            },
-            "more than 10 kB of logs and history",
-        ),
+    type Tighten = fn(&mut Limits);
+    let rows: [(Tighten, &str); 4] = [
+        (|limits| limits.events = 500, "more than 500 events"),
+        (|limits| limits.records = 20, "more than 20 records"),
+        (|limits| limits.sim_time = MS * 300, "more than 300ms of simulated time"),
+        (|limits| limits.memory = 10_000, "more than 10 kB of logs and history"),
     ];
-    for (limits, words) in rows {
+    for (tighten, words) in rows {
         let mut trial = busy();
-        trial.scenario.limits = limits;
+        tighten(&mut trial.scenario.limits);
         let report = trial.run().report;
         assert_eq!(report.end, End::Limit(words.to_owned()));
         let is_prompt = report.events <= 1_000 && report.records_sent < 100 && report.sim_time <= SimTime::after(S);
@@ -205,7 +162,7 @@ fn limits_end_a_trial_with_words() {
 
 #[test]
 fn the_end_waits_for_the_observer_until_time_is_up() {
-    let mut trial = TestTrial::new(|_, _| Vec::new());
+    let mut trial = TestTrial::idle();
     trial.scenario.settle = S * 3;
     for (settles_at, end, time) in [
         (Duration::ZERO, End::Settled, MS * 2100),
@@ -220,7 +177,7 @@ fn the_end_waits_for_the_observer_until_time_is_up() {
 
 #[test]
 fn the_end_waits_for_every_send() {
-    let mut trial = TestTrial::new(|_, _| Vec::new());
+    let mut trial = TestTrial::idle();
     trial.scenario.settle = S;
     programs::add_load(&mut trial, 50.0);
     let report = trial.run().report;

@@ -22,17 +22,32 @@ fn ends(from: u32, to: u32) -> Ends {
 }
 
 /// Node 1 sends a request to node 2 every 100 ms, starting at 100 ms, numbered from 1.
-fn asks_every_100_ms(node: u32, _: u32) -> Vec<(Duration, Action)> {
-    match node {
-        1 => (1..=15)
-            .map(|number| (MS * 100 * number as u32, Action::Request(2, number, 1)))
-            .collect(),
-        _ => Vec::new(),
+fn asks_every_100_ms() -> TestTrial {
+    let requests = (1..=15).map(|number| request(MS * 100 * number as u32, 2, number));
+    TestTrial::on_node_1(requests.collect())
+}
+
+/// Runs [`asks_every_100_ms`] with a fault from 350 ms to `until`.
+fn run_with_fault_until(until: Duration, fault: impl Into<Fault>) -> TestResult {
+    asks_every_100_ms().fault(MS * 350, Some(until), fault).run()
+}
+
+/// Runs a trial, and returns whether each of its faults fired.
+fn fired(trial: TestTrial) -> Vec<bool> {
+    trial.run().report.faults.iter().map(|fault| fault.fired).collect()
+}
+
+fn lossy(drop: f64) -> Link {
+    Link {
+        ends: ends(1, 2),
+        drop,
+        delay: Duration::ZERO,
+        stall: false,
     }
 }
 
 fn responded(result: &TestResult) -> Vec<u32> {
-    let events = result.events(1, Duration::ZERO, FOREVER);
+    let events = result.all_events(1);
     let responses = events
         .iter()
         .filter_map(|event| event.strip_prefix("response ")?.strip_suffix(" from 2"));
@@ -42,9 +57,7 @@ fn responded(result: &TestResult) -> Vec<u32> {
 #[test]
 fn a_partition_is_silent_and_ends_with_new_connections() {
     let groups = vec![vec![Target::Broker(1)], vec![Target::Broker(2)]];
-    let result = TestTrial::new(asks_every_100_ms)
-        .fault(MS * 350, Some(MS * 750), Partition(groups))
-        .run();
+    let result = run_with_fault_until(MS * 750, Partition(groups));
     assert_eq!(responded(&result), [1, 2, 3, 8, 9, 10, 11, 12, 13, 14, 15]);
     assert_eq!(
         result.events(1, MS * 350, MS * 750),
@@ -69,9 +82,7 @@ fn a_partition_is_silent_and_ends_with_new_connections() {
 #[test]
 fn a_node_in_no_group_reaches_everybody() {
     let groups = vec![vec![Target::Broker(1)], vec![Target::Broker(3)]];
-    let result = TestTrial::new(asks_every_100_ms)
-        .fault(MS * 350, Some(MS * 750), Partition(groups))
-        .run();
+    let result = run_with_fault_until(MS * 750, Partition(groups));
     assert_eq!(responded(&result).len(), 15);
 }
 
@@ -79,9 +90,7 @@ fn a_node_in_no_group_reaches_everybody() {
 fn a_group_of_its_own_is_cut_off_from_all_other_servers() {
     for (alone, missing) in [(1, 4), (2, 4), (3, 0)] {
         let isolate = Partition(vec![vec![Target::Broker(alone)]]);
-        let result = TestTrial::new(asks_every_100_ms)
-            .fault(MS * 350, Some(MS * 750), isolate)
-            .run();
+        let result = run_with_fault_until(MS * 750, isolate);
         assert_eq!(15 - responded(&result).len(), missing, "{alone}");
         assert_eq!(result.report.faults[0].name, format!("isolate broker {alone}"));
     }
@@ -92,9 +101,7 @@ fn one_way_means_one_way() {
     let one_way = |from, to| OneWay(ends(from, to));
     // The cut, and how many requests reach node 2 during it. One still does if only the return direction is cut.
     for (cut, arrive) in [(one_way(1, 2), 0), (one_way(2, 1), 1), (one_way(3, 2), 4)] {
-        let result = TestTrial::new(asks_every_100_ms)
-            .fault(MS * 350, Some(MS * 750), cut.clone())
-            .run();
+        let result = run_with_fault_until(MS * 750, cut.clone());
         let events = result.events(2, MS * 350, MS * 750);
         assert_eq!(events.len(), arrive, "{cut:?}: {events:?}");
         let missing = 15 - responded(&result).len();
@@ -104,21 +111,13 @@ fn one_way_means_one_way() {
 
 #[test]
 fn a_lost_message_breaks_its_connection_and_both_ends_learn_of_it() {
-    let link = |drop| Link {
-        ends: ends(1, 2),
-        drop,
-        delay: Duration::ZERO,
-        stall: false,
-    };
-    let result = TestTrial::new(asks_every_100_ms)
-        .fault(MS * 350, Some(MS * 450), link(1.0))
-        .run();
+    let result = run_with_fault_until(MS * 450, lossy(1.0));
     // What follows the lost message is lost too, for the second that TCP keeps trying.
     assert_eq!(responded(&result), [1, 2, 3, 14, 15]);
     assert_eq!(result.time(1, "unreachable 2") / 1_000_000, 1400);
     assert_eq!(result.time(2, "closed") / 1_000_000, 1400);
     assert_eq!(
-        responded(&TestTrial::new(asks_every_100_ms).fault(MS * 350, None, link(0.0)).run()).len(),
+        responded(&asks_every_100_ms().fault(MS * 350, None, lossy(0.0)).run()).len(),
         15
     );
 }
@@ -131,9 +130,7 @@ fn a_link_delays() {
         delay: MS * 30,
         stall: false,
     };
-    let result = TestTrial::new(asks_every_100_ms)
-        .fault(MS * 350, Some(MS * 450), link)
-        .run();
+    let result = run_with_fault_until(MS * 450, link);
     assert_eq!(result.events(2, MS * 400, MS * 500), ["request 4 from 1"]);
     assert_eq!(
         result.events(1, MS * 400, MS * 490),
@@ -158,19 +155,14 @@ fn stall() -> Link {
 
 #[test]
 fn what_stalls_arrives_in_order_when_it_ends_and_nothing_is_lost() {
-    let result = TestTrial::new(asks_every_100_ms)
-        .fault(MS * 350, Some(MS * 650), stall())
-        .run();
+    let result = run_with_fault_until(MS * 650, stall());
     assert_eq!(responded(&result), (1..=15).collect::<Vec<_>>());
     for late in [4, 5, 6] {
         assert_eq!(result.time(2, &format!("request {late} from 1")) / 1_000_000, 651);
     }
     assert!(result.report.faults[0].fired);
     assert_eq!(result.report.faults[0].name, "stall between broker 2 and broker 1");
-    let others = TestTrial::new(|node, _| match node {
-        1 => vec![(MS * 400, Action::Request(3, 1, 1))],
-        _ => Vec::new(),
-    });
+    let others = TestTrial::on_node_1(vec![request(MS * 400, 3, 1)]);
     let result = others.fault(MS * 350, Some(MS * 650), stall()).run();
     // The handshake adds one round trip.
     assert_eq!(result.time(3, "request 1 from 1") / 1_000_000, 403, "another link");
@@ -178,30 +170,28 @@ fn what_stalls_arrives_in_order_when_it_ends_and_nothing_is_lost() {
 
 #[test]
 fn the_end_of_a_connection_comes_behind_what_stalls() {
-    let trial = TestTrial::new(asks_every_100_ms).fault(MS * 350, Some(MS * 650), stall());
+    let trial = asks_every_100_ms().fault(MS * 350, Some(MS * 650), stall());
     let result = trial.fault(MS * 550, None, Kill(Target::Broker(1))).run();
     let events = result.events(2, MS * 400, S);
     assert_eq!(events, ["request 4 from 1", "request 5 from 1", "closed"]);
 }
 
-fn hold(response: bool) -> Fault {
-    let (from, to) = match response {
-        true => (2, 1),
-        false => (1, 2),
-    };
-    Hold(Messages {
-        ends: ends(from, to),
+/// The requests of node 1 to node 2, or their responses.
+fn messages(response: bool) -> Messages {
+    Messages {
+        ends: if response { ends(2, 1) } else { ends(1, 2) },
         api: ApiKey::ListOffsets,
         response,
-    })
-    .into()
+    }
+}
+
+fn hold(response: bool) -> Fault {
+    Hold(messages(response)).into()
 }
 
 #[test]
 fn a_held_request_comes_late_and_so_does_what_is_behind_it() {
-    let result = TestTrial::new(asks_every_100_ms)
-        .fault(MS * 350, Some(MS * 650), hold(false))
-        .run();
+    let result = run_with_fault_until(MS * 650, hold(false));
     assert_eq!(responded(&result), (1..=15).collect::<Vec<_>>());
     for late in [4, 5, 6] {
         assert_eq!(result.time(2, &format!("request {late} from 1")) / 1_000_000, 651);
@@ -215,14 +205,8 @@ fn a_held_request_comes_late_and_so_does_what_is_behind_it() {
 
 #[test]
 fn nothing_arrives_behind_a_dropped_message_and_its_connection_is_reset_with_the_fault() {
-    for (response, from, to) in [(false, 1, 2), (true, 2, 1)] {
-        let messages = Messages {
-            ends: ends(from, to),
-            api: ApiKey::ListOffsets,
-            response,
-        };
-        let trial = TestTrial::new(asks_every_100_ms);
-        let result = trial.fault(MS * 350, Some(MS * 650), Drop(messages)).run();
+    for response in [false, true] {
+        let result = run_with_fault_until(MS * 650, Drop(messages(response)));
         assert_eq!(responded(&result), (1..=3).chain(7..=15).collect::<Vec<_>>());
         assert_eq!(result.time(1, "unreachable 2") / 1_000_000, 651);
         let arrived = result.events(2, MS * 350, MS * 650);
@@ -232,9 +216,7 @@ fn nothing_arrives_behind_a_dropped_message_and_its_connection_is_reset_with_the
 
 #[test]
 fn a_held_response_comes_late_and_so_does_what_is_behind_it() {
-    let result = TestTrial::new(asks_every_100_ms)
-        .fault(MS * 350, Some(MS * 650), hold(true))
-        .run();
+    let result = run_with_fault_until(MS * 650, hold(true));
     assert_eq!(responded(&result), (1..=15).collect::<Vec<_>>());
     assert_eq!(result.time(2, "request 4 from 1") / 1_000_000, 401);
     for late in [4, 5, 6] {
@@ -244,13 +226,13 @@ fn a_held_response_comes_late_and_so_does_what_is_behind_it() {
 
 #[test]
 fn a_held_request_is_for_the_process_that_it_was_sent_to() {
-    let trial = TestTrial::new(asks_every_100_ms).fault(MS * 350, Some(MS * 650), hold(false));
+    let trial = asks_every_100_ms().fault(MS * 350, Some(MS * 650), hold(false));
     let result = trial.fault(MS * 500, None, Restart(Target::Broker(2))).run();
     assert!(
         !responded(&result).contains(&4),
         "the new process never had that connection"
     );
-    let of_a_dead = TestTrial::new(asks_every_100_ms).fault(MS * 350, Some(MS * 650), hold(false));
+    let of_a_dead = asks_every_100_ms().fault(MS * 350, Some(MS * 650), hold(false));
     let result = of_a_dead.fault(MS * 500, None, Kill(Target::Broker(1))).run();
     assert_eq!(
         result.time(2, "request 4 from 1") / 1_000_000,
@@ -276,32 +258,22 @@ fn a_fault_without_a_target_does_not_fire() {
         (hold(true), "hold a ListOffsets response from broker 2 to broker 1"),
     ];
     for (fault, name) in faults {
-        let result = TestTrial::new(|_, _| Vec::new())
-            .fault(MS * 100, Some(MS * 200), fault)
-            .run();
+        let result = TestTrial::idle().fault(MS * 100, Some(MS * 200), fault).run();
         let fired = &result.report.faults[0];
         assert_eq!((fired.name.as_str(), fired.fired), (name, false));
     }
-    let late = TestTrial::new(|_, _| Vec::new())
-        .fault(S * 3, None, Kill(Target::Broker(1)))
-        .run();
+    let late = TestTrial::idle().fault(S * 3, None, Kill(Target::Broker(1))).run();
     assert!(!late.report.faults[0].fired, "after the heal no fault begins");
-    let twice = TestTrial::new(|_, _| Vec::new())
-        .fault(MS * 100, None, Kill(Target::Broker(1)))
-        .fault(MS * 200, None, Kill(Target::Broker(1)));
-    let fired: Vec<bool> = twice.run().report.faults.iter().map(|fault| fault.fired).collect();
-    assert_eq!(fired, [true, false], "who is dead cannot be killed");
+    let twice =
+        TestTrial::idle()
+            .fault(MS * 100, None, Kill(Target::Broker(1)))
+            .fault(MS * 200, None, Kill(Target::Broker(1)));
+    assert_eq!(fired(twice), [true, false], "who is dead cannot be killed");
 }
 
 #[test]
 fn a_fault_that_changes_nothing_does_not_fire() {
     let alone = || Partition(vec![vec![Target::Broker(1)]]);
-    let link = || Link {
-        ends: ends(1, 2),
-        drop: 0.5,
-        delay: Duration::ZERO,
-        stall: false,
-    };
     let faults: [fn() -> Fault; 5] = [
         || Partition(vec![vec![Target::Broker(1)]]).into(),
         || OneWay(ends(2, 1)).into(),
@@ -309,40 +281,30 @@ fn a_fault_that_changes_nothing_does_not_fire() {
         || Pause(Target::Broker(1)).into(),
         || Restart(Target::Broker(1)).into(),
     ];
-    let fired = |trial: TestTrial| {
-        trial
-            .run()
-            .report
-            .faults
-            .iter()
-            .map(|fault| fault.fired)
-            .collect::<Vec<bool>>()
-    };
-    let idle = || TestTrial::new(|_, _| Vec::new());
-    let dead = |until| idle().fault(MS * 100, Some(until), Kill(Target::Broker(1)));
-    for fault in faults.map(|fault| fault()).into_iter().chain([link().into()]) {
+    let dead = |until| TestTrial::idle().fault(MS * 100, Some(until), Kill(Target::Broker(1)));
+    for fault in faults.map(|fault| fault()).into_iter().chain([lossy(0.5).into()]) {
         let name = format!("{fault:?}");
-        let alive = fired(idle().fault(MS * 200, Some(MS * 300), fault.clone()));
+        let alive = fired(TestTrial::idle().fault(MS * 200, Some(MS * 300), fault.clone()));
         assert_eq!(alive, [true], "{name}");
         let of_the_dead = fired(dead(MS * 400).fault(MS * 200, Some(MS * 300), fault));
         assert_eq!(of_the_dead, [true, false], "{name}");
     }
     for fault in [
         alone().into(),
-        link().into(),
+        lossy(0.5).into(),
         Fault::from(SlowDisk(Target::Broker(1), 9.0)),
     ] {
         let name = format!("{fault:?}");
         let until_it_lives = fired(dead(MS * 250).fault(MS * 200, Some(MS * 300), fault));
         assert_eq!(until_it_lives, [true, true], "{name}: broker 1 starts meanwhile");
     }
-    let within = idle().fault(MS * 100, Some(MS * 400), alone());
+    let within = TestTrial::idle().fault(MS * 100, Some(MS * 400), alone());
     assert_eq!(
         fired(within.fault(MS * 200, Some(MS * 300), alone())),
         [true, false],
         "what is cut already cannot be cut"
     );
-    let beyond = idle().fault(MS * 100, Some(MS * 300), alone());
+    let beyond = TestTrial::idle().fault(MS * 100, Some(MS * 300), alone());
     assert_eq!(fired(beyond.fault(MS * 200, Some(MS * 400), alone())), [true, true]);
 }
 
@@ -350,8 +312,8 @@ fn a_fault_that_changes_nothing_does_not_fire() {
 fn all_faults_end_with_the_safety_phase() {
     let groups = vec![vec![Target::Broker(1)], vec![Target::Broker(2), Target::Broker(3)]];
     let trial = TestTrial::new(|node, run| match (node, run) {
-        (1, 0) => vec![(MS * 2100, Action::Request(2, 1, 1))],
-        (3, 1) => vec![(MS * 100, Action::Request(1, 2, 1))],
+        (1, 0) => vec![request(MS * 2100, 2, 1)],
+        (3, 1) => vec![request(MS * 100, 1, 2)],
         _ => Vec::new(),
     });
     let mut trial = trial
@@ -375,9 +337,7 @@ fn all_faults_end_with_the_safety_phase() {
 #[test]
 fn a_server_that_is_asked_to_stop_ends_by_itself_and_starts_when_the_fault_is_over() {
     let stop = Stop(Target::Broker(2));
-    let result = TestTrial::new(asks_every_100_ms)
-        .fault(MS * 350, Some(MS * 750), stop)
-        .run();
+    let result = run_with_fault_until(MS * 750, stop);
     assert_eq!(result.events(2, MS * 350, MS * 800), ["Ended"]);
     assert_eq!(responded(&result), [1, 2, 3, 8, 9, 10, 11, 12, 13, 14, 15]);
     assert_eq!(result.report.faults[0].name, "stop broker 2");
@@ -386,15 +346,12 @@ fn a_server_that_is_asked_to_stop_ends_by_itself_and_starts_when_the_fault_is_ov
 
 #[test]
 fn a_server_that_ends_after_the_fault_is_over_starts_at_once() {
-    let result = TestTrial::new(asks_every_100_ms)
+    let result = asks_every_100_ms()
         .fault(MS * 340, Some(MS * 960), Pause(Target::Broker(2)))
         .fault(MS * 350, Some(MS * 750), Stop(Target::Broker(2)))
         .run();
     assert_eq!(result.events(2, MS * 340, MS * 961), ["Paused", "Resumed", "Ended"]);
-    let starts = result.entries.iter().filter(|entry| {
-        let is_start = matches!(entry.what, What::Environment(Environment::Started));
-        entry.process == NodeId(2) && is_start && entry.at.time.0 > 0
-    });
+    let starts = result.starts(2).filter(|entry| entry.at.time.0 > 0);
     let starts: Vec<u64> = starts.map(|entry| entry.at.time.0 / 1_000_000).collect();
     assert_eq!(starts, [960]);
 }
@@ -402,7 +359,7 @@ fn a_server_that_ends_after_the_fault_is_over_starts_at_once() {
 /// A cluster of puppets has no partitions, so only a node that is down delays the second stop.
 #[test]
 fn a_stop_in_sync_waits_and_lasts_as_long_as_planned() {
-    let result = TestTrial::new(asks_every_100_ms)
+    let result = asks_every_100_ms()
         .fault(MS * 350, Some(MS * 850), Stop(Target::Broker(2)))
         .fault(MS * 400, Some(MS * 700), StopInSync(Target::Broker(3)))
         .run();
@@ -418,7 +375,7 @@ fn a_stop_in_sync_waits_and_lasts_as_long_as_planned() {
 
 #[test]
 fn a_fault_that_is_to_be_recoverable_is_left_out_unless_all_is_well() {
-    let mut trial = TestTrial::new(asks_every_100_ms)
+    let mut trial = asks_every_100_ms()
         .fault(MS * 350, Some(MS * 650), Pause(Target::Broker(2)))
         .fault(MS * 400, Some(MS * 500), Kill(Target::Broker(3)))
         .fault(MS * 700, Some(MS * 900), Kill(Target::Broker(3)))
@@ -427,8 +384,7 @@ fn a_fault_that_is_to_be_recoverable_is_left_out_unless_all_is_well() {
     for planned in &mut trial.plan {
         planned.timing.recoverable = true;
     }
-    let fired: Vec<bool> = trial.run().report.faults.iter().map(|fault| fault.fired).collect();
-    assert_eq!(fired, [true, false, true, false]);
+    assert_eq!(fired(trial), [true, false, true, false]);
 }
 
 /// Two faults speed up the monotonic clock of broker 1, which times its requests. Together they make it three times as
@@ -443,7 +399,7 @@ fn clocks_drift_as_long_as_faults_last_and_what_they_gained_stays() {
             monotonic: 1_000_000,
         },
     };
-    let result = TestTrial::new(asks_every_100_ms)
+    let result = asks_every_100_ms()
         .fault(MS * 350, Some(MS * 650), fast())
         .fault(MS * 450, Some(MS * 550), fast())
         .run();
@@ -458,11 +414,8 @@ fn clocks_drift_as_long_as_faults_last_and_what_they_gained_stays() {
         (12, 800.0),
         (15, 1_100.0),
     ] {
-        assert!(
-            (requested(number) - time).abs() < 1.0,
-            "{number}: {}",
-            requested(number)
-        );
+        let requested = requested(number);
+        assert!((requested - time).abs() < 1.0, "{number}: {requested}");
     }
     assert!(result.report.faults.iter().all(|fault| fault.fired));
     assert_eq!(

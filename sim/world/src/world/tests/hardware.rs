@@ -12,10 +12,7 @@ fn the_cpu_takes_one_input_after_the_other() {
         (300, 1250.0, [3000.0, 3400.0, 3800.0], 4400.0),
     ];
     for (cpu, per_byte, expected, responded) in rows {
-        let mut trial = TestTrial::new(|node, _| match node {
-            1 => (1..=3).map(|number| (S, Action::Request(2, number, 1))).collect(),
-            _ => Vec::new(),
-        });
+        let mut trial = TestTrial::on_node_1((1..=3).map(|number| request(S, 2, number)).collect());
         trial.scenario.cluster.hardware.cpu_per_request = US * cpu;
         trial.scenario.cluster.hardware.cpu_per_byte_ns = per_byte;
         let result = trial.run();
@@ -37,10 +34,7 @@ fn the_cpu_takes_one_input_after_the_other() {
 #[test]
 fn a_full_network_card_is_reported() {
     for (bytes_per_sec, is_full) in [(1_000, true), (1_000_000, false)] {
-        let mut trial = TestTrial::new(|node, _| match node {
-            1 => (1..=3).map(|number| (S, Action::Request(2, number, 1))).collect(),
-            _ => Vec::new(),
-        });
+        let mut trial = TestTrial::on_node_1((1..=3).map(|number| request(S, 2, number)).collect());
         trial.scenario.cluster.hardware.nic_bytes_per_sec = bytes_per_sec;
         let seen = trial.run().seen;
         let reported = seen.iter().any(|seen| seen.what == "a network card is full");
@@ -50,30 +44,21 @@ fn a_full_network_card_is_reported() {
 
 #[test]
 fn disk_operations_take_their_time_one_after_the_other() {
+    let (file, at, len) = (FILE, 200, 500);
     // The slowdown factor, then the µs until each operation completes: a sync of 1000 bytes, a read of 500, an empty
     // sync.
     for (slowness, expected) in [
         (1.0, [1000.0 + 2000.0 + 1000.0, 4500.0, 6500.0]),
         (3.0, [12_000.0, 13_500.0, 19_500.0]),
     ] {
-        let mut trial = TestTrial::new(|node, _| match node {
-            1 => vec![
-                (MS * 999, Action::Request(2, 0, 1)),
-                (S, Action::Nothing),
-                (S, write(0, 1000)),
-                (S, sync()),
-                (
-                    S,
-                    Action::Disk(DiskOp::Read {
-                        file: FILE,
-                        at: 200,
-                        len: 500,
-                    }),
-                ),
-                (S, sync()),
-            ],
-            _ => Vec::new(),
-        });
+        let mut trial = TestTrial::on_node_1(vec![
+            request(MS * 999, 2, 0),
+            (S, Action::Nothing),
+            (S, write(0, 1000)),
+            (S, sync()),
+            (S, Action::Disk(DiskOp::Read { file, at, len })),
+            (S, sync()),
+        ]);
         trial.scenario.cluster.hardware.disk_bytes_per_sec = 1_000_000;
         trial.scenario.cluster.hardware.fsync = MS * 2;
         let result = trial.fault(MS, None, SlowDisk(Target::Broker(1), slowness)).run();
@@ -89,10 +74,7 @@ fn disk_operations_take_their_time_one_after_the_other() {
 fn operations_that_are_queued_on_a_slow_disk_speed_up_when_the_fault_ends() {
     // The milliseconds from the start of the three syncs until the fault ends, and until each sync completes.
     for (fault_left, expected) in [(1_000, [1_001, 1_003, 1_005]), (5_000, [2_000, 4_000, 5_001])] {
-        let mut trial = TestTrial::new(|node, _| match node {
-            1 => vec![(S, Action::Nothing), (S, sync()), (S, sync()), (S, sync())],
-            _ => Vec::new(),
-        });
+        let mut trial = TestTrial::on_node_1(vec![(S, Action::Nothing), (S, sync()), (S, sync()), (S, sync())]);
         trial.scenario.duration = S * 10;
         trial.scenario.cluster.hardware.fsync = MS * 2;
         let slow = SlowDisk(Target::Broker(1), 1_000.0);
@@ -110,7 +92,7 @@ fn operations_that_are_queued_on_a_slow_disk_speed_up_when_the_fault_ends() {
 #[test]
 fn a_write_keeps_the_process_busy() {
     let mut trial = TestTrial::new(|node, _| match node {
-        1 => vec![(S, Action::Request(2, 1, 1))],
+        1 => vec![request(S, 2, 1)],
         2 => vec![(S, write(0, 5000))],
         _ => Vec::new(),
     });
@@ -126,12 +108,9 @@ fn a_write_keeps_the_process_busy() {
 #[test]
 fn machines_are_woken_once_at_each_deadline() {
     let times = [MS, MS * 10, MS * 10, MS * 500, S];
-    let result = TestTrial::new(move |node, _| match node {
-        1 => times.map(|time| (time, Action::Nothing)).to_vec(),
-        _ => Vec::new(),
-    });
+    let result = TestTrial::on_node_1(times.map(|time| (time, Action::Nothing)).to_vec());
     let result = result.run();
-    let woken = result.woken();
+    let woken = result.times("woken");
     assert_eq!(woken.len(), times.len());
     for (woken, time) in woken.iter().zip(times) {
         let time = time.as_nanos() as u64;
@@ -145,29 +124,19 @@ fn machines_are_woken_once_at_each_deadline() {
 fn a_deadline_that_moves_away_is_kept_all_the_same() {
     // Requests postpone the deadline, so the alarm for the original one fires too early.
     let trial = TestTrial::new(|node, _| match node {
-        1 => vec![
-            (MS * 300, Action::Request(2, POSTPONE, 1)),
-            (MS * 700, Action::Request(2, POSTPONE, 1)),
-        ],
+        1 => vec![request(MS * 300, 2, POSTPONE), request(MS * 700, 2, POSTPONE)],
         2 => vec![(MS * 500, Action::Nothing), (MS * 1400, Action::Nothing)],
         _ => Vec::new(),
     });
     let result = trial.run();
-    let woken = result
-        .seen
-        .iter()
-        .filter(|seen| seen.what == "woken")
-        .map(|seen| seen.time / 1_000_000);
+    let woken = result.times("woken").into_iter().map(|time| time / 1_000_000);
     assert_eq!(woken.collect::<Vec<_>>(), [1100, 1400]);
 }
 
 #[test]
 fn a_paused_process_does_everything_later() {
     let trial = TestTrial::new(|node, _| match node {
-        1 => vec![
-            (MS * 100, Action::Request(2, 1, 1)),
-            (MS * 400, Action::Request(2, 2, 1)),
-        ],
+        1 => vec![request(MS * 100, 2, 1), request(MS * 400, 2, 2)],
         2 => vec![(MS * 450, Action::Nothing)],
         _ => Vec::new(),
     });
@@ -186,7 +155,8 @@ fn a_paused_process_does_everything_later() {
 
 #[test]
 fn a_process_killed_while_paused_starts_running_and_can_be_paused_again() {
-    let trial = TestTrial::new(requests_often)
+    let requests = (1..100).map(|number| request(MS * 10 * number, 2, u64::from(number)));
+    let trial = TestTrial::on_node_1(requests.collect())
         .fault(MS * 100, Some(MS * 500), Pause(Target::Broker(2)))
         .fault(MS * 200, Some(MS * 300), Kill(Target::Broker(2)))
         .fault(MS * 700, Some(MS * 800), Pause(Target::Broker(2)));
@@ -210,26 +180,12 @@ fn a_process_killed_while_paused_starts_running_and_can_be_paused_again() {
     );
 }
 
-fn requests_often(node: u32, _: u32) -> Vec<(Duration, Action)> {
-    match node {
-        1 => (1..100)
-            .map(|number| (MS * 10 * number, Action::Request(2, u64::from(number), 1)))
-            .collect(),
-        _ => Vec::new(),
-    }
-}
-
 #[test]
 fn two_faults_slow_a_disk_together_and_end_one_by_one() {
-    let mut trial = TestTrial::new(|node, _| match node {
-        1 => [50u32, 150, 250, 350, 450]
-            .into_iter()
-            .flat_map(|at| [(MS * at, Action::Nothing), (MS * at, sync())])
-            .collect(),
-        _ => Vec::new(),
-    })
-    .fault(MS * 100, Some(MS * 300), SlowDisk(Target::Broker(1), 1.7))
-    .fault(MS * 200, Some(MS * 400), SlowDisk(Target::Broker(1), 10.0));
+    let syncs = [50u32, 150, 250, 350, 450].map(|at| [(MS * at, Action::Nothing), (MS * at, sync())]);
+    let mut trial = TestTrial::on_node_1(syncs.concat())
+        .fault(MS * 100, Some(MS * 300), SlowDisk(Target::Broker(1), 1.7))
+        .fault(MS * 200, Some(MS * 400), SlowDisk(Target::Broker(1), 10.0));
     trial.scenario.cluster.hardware.fsync = MS;
     let result = trial.run();
     let times = |what: &str| -> Vec<u64> {

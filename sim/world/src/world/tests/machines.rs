@@ -14,14 +14,8 @@ fn millis(result: &TestResult, from: (u32, &str), to: &[(u32, &str)]) -> Vec<f64
 /// rounded to a hundred.
 fn handled(set_up: impl FnOnce(&mut Cluster)) -> Vec<f64> {
     let mut trial = TestTrial::new(|node, _| match node {
-        1 => vec![
-            (MS * 700, Action::Request(2, 1, 1)),
-            (MS * 700, Action::Request(2, 2, 1)),
-        ],
-        3 => vec![
-            (MS * 700, Action::Request(2, 3, 1)),
-            (MS * 700, Action::Request(2, 4, 1)),
-        ],
+        1 => vec![request(MS * 700, 2, 1), request(MS * 700, 2, 2)],
+        3 => vec![request(MS * 700, 2, 3), request(MS * 700, 2, 4)],
         _ => Vec::new(),
     });
     trial.scenario.cluster.hardware.cpu_per_request = US * 300;
@@ -76,10 +70,10 @@ fn connections_share_a_network_card() {
         (true, [48, 24], [75.0, 51.0]),
     ] {
         let [first, second] = sizes.map(|size| (size * 1000 / ENTRY as usize).max(1));
-        let mut trial = TestTrial::new(move |node, _| match node {
-            1 => vec![(S, Action::Request(2, 1, first)), (S, Action::Request(3, 2, second))],
-            _ => Vec::new(),
-        });
+        let mut trial = TestTrial::on_node_1(vec![
+            (S, Action::Request(2, 1, first)),
+            (S, Action::Request(3, 2, second)),
+        ]);
         trial.scenario.cluster.hardware.nic_bytes_per_sec = 1_000_000;
         trial.scenario.cluster.hardware.nic_is_shared = is_shared;
         let arrived = [(2, "request 1 from 1"), (3, "request 2 from 1")];
@@ -113,7 +107,7 @@ fn the_page_cache_writes_behind() {
         trial.scenario.cluster.hardware.fsync = MS * 2;
         trial.scenario.cluster.hardware.dirty_limit = dirty_limit;
         let result = trial.run();
-        let woken = result.woken();
+        let woken = result.times("woken");
         let mut times = millis(&result, (1, "woken"), &[(1, "disk 2"), (1, "disk 3")]);
         times.insert(0, ((woken[1] - woken[0]) as f64 / 1e5).round() / 10.0);
         assert_eq!(times, expected, "{dirty_limit:?}");
@@ -123,13 +117,10 @@ fn the_page_cache_writes_behind() {
 #[test]
 fn processes_stand_still_at_times() {
     let late = |stall_every: Option<Duration>, seed| {
-        let mut trial = TestTrial::new(|node, _| match node {
-            1 => (1..1_000).map(|number| (MS * number, Action::Nothing)).collect(),
-            _ => Vec::new(),
-        });
+        let mut trial = TestTrial::on_node_1((1..1_000).map(|number| (MS * number, Action::Nothing)).collect());
         trial.seed = seed;
         trial.scenario.cluster.hardware.stall_every = stall_every;
-        let woken = trial.run().woken().into_iter();
+        let woken = trial.run().times("woken").into_iter();
         let late: Vec<u64> = (1..)
             .zip(woken)
             .map(|(number, time)| time / 1_000_000 - number)

@@ -255,15 +255,12 @@ impl Observer for Recorder {
     }
 
     fn response_anomaly(&mut self, at: At, node: NodeId, client: NodeId, how: ResponseAnomaly) {
-        self.see(
-            at,
-            node,
-            match how {
-                ResponseAnomaly::Overtaken => format!("answers {client} out of order"),
-                ResponseAnomaly::Unanswered(api, _) => format!("leaves {api:?} of {client} unanswered"),
-                ResponseAnomaly::TimedOutEarly(api, ..) => format!("gives {api:?} of {client} up early"),
-            },
-        );
+        let what = match how {
+            ResponseAnomaly::Overtaken => format!("answers {client} out of order"),
+            ResponseAnomaly::Unanswered(api, _) => format!("leaves {api:?} of {client} unanswered"),
+            ResponseAnomaly::TimedOutEarly(api, ..) => format!("gives {api:?} of {client} up early"),
+        };
+        self.see(at, node, what);
     }
 
     fn settled(&self, now: At) -> Result<(), Vec<String>> {
@@ -354,6 +351,16 @@ impl TestTrial {
         }
     }
 
+    /// A trial in which the servers have no script.
+    fn idle() -> TestTrial {
+        TestTrial::new(|_, _| Vec::new())
+    }
+
+    /// A trial in which every incarnation of node 1 follows `script`, and the other servers have none.
+    fn on_node_1(script: Vec<(Duration, Action)>) -> TestTrial {
+        TestTrial::new(move |node, _| if node == 1 { script.clone() } else { Vec::new() })
+    }
+
     fn fault(mut self, at: Duration, until: Option<Duration>, fault: impl Into<Fault>) -> TestTrial {
         let fault = fault.into();
         self.plan.push(PlannedFault::once(at, until, fault));
@@ -431,10 +438,10 @@ impl TestTrial {
 }
 
 impl TestResult {
-    /// The times at which puppets were woken, in nanoseconds.
-    fn woken(&self) -> Vec<u64> {
-        let woken = self.seen.iter().filter(|seen| seen.what == "woken");
-        woken.map(|seen| seen.time).collect()
+    /// The times at which any node reported `what`, in nanoseconds.
+    fn times(&self, what: &str) -> Vec<u64> {
+        let seen = self.seen.iter().filter(|seen| seen.what == what);
+        seen.map(|seen| seen.time).collect()
     }
 
     /// The events of a node in `from..to`, without their times.
@@ -445,6 +452,16 @@ impl TestResult {
             .iter()
             .filter(|seen| seen.node == node && range.contains(&seen.time));
         seen.map(|seen| seen.what.as_str()).collect()
+    }
+
+    fn all_events(&self, node: u32) -> Vec<&str> {
+        self.events(node, Duration::ZERO, FOREVER)
+    }
+
+    /// The entries for the starts of a node's process.
+    fn starts(&self, node: u32) -> impl Iterator<Item = &Entry> {
+        let entries = self.entries.iter().filter(move |entry| entry.process == NodeId(node));
+        entries.filter(|entry| matches!(entry.what, What::Environment(Environment::Started)))
     }
 
     /// When a node first reported `what`, in nanoseconds.
@@ -467,6 +484,11 @@ const FOREVER: Duration = Duration::from_secs(1 << 30);
 
 /// The file that puppets write.
 const FILE: FileName = FileName::QuorumState;
+
+/// Sends a request with one entry at the time `at`.
+fn request(at: Duration, to: u32, number: u64) -> (Duration, Action) {
+    (at, Action::Request(to, number, 1))
+}
 
 fn write(at: u64, len: usize) -> Action {
     Action::Disk(DiskOp::Write {

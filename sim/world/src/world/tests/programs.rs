@@ -7,6 +7,7 @@ use broker_core::config::{AutoOffsetReset, ConsumerConfig, ProducerConfig, Topic
 use broker_core::sorted::SortedSet;
 use broker_core::types::PartitionIndex;
 use sim_events::history::{SeekInvoked, SendFailed, SendUnknown, SendsOk, Uid};
+use sim_scenario::scenario::parse::parse;
 use sim_scenario::scenario::{ConsumerGroup, Keys, ProducerGroup, Topic};
 
 use super::*;
@@ -14,48 +15,19 @@ use crate::program::{PollError, ProducerRecord, SendError, TopicPartition};
 
 /// Adds the program `load/1`. Unless the scenario has a topic, its sends get no responses.
 pub(super) fn add_load(trial: &mut TestTrial, rate: f64) {
+    let text = "topics = [{ name = 'orders' }]\nproducers = [{ name = 'load', topic = 'orders', rate = 1 }]";
+    let mut parsed = parse("load", "load.toml", text).expect("a scenario").scenario;
     trial.scenario.producers.push(ProducerGroup {
-        assumed_library: false,
-        assumed_settings: false,
-        assumed_rate: false,
-        value: None,
-        values: Vec::new(),
-        values_file: None,
-        value_schema: None,
-        value_serializer: None,
-        key_schema: None,
-        key_template: None,
-        key_serializer: None,
-        id_field: None,
-        id_template: None,
-        other_ids: Vec::new(),
-        envelopes: None,
-        odd: None,
-        header_values: Vec::new(),
-        name: "load".to_owned(),
-        count: 1,
-        topics: vec!["orders".to_owned()],
-        headers: 0,
-        timestamps: None,
-        tombstones: 0.0,
-        zone: None,
         rate,
-        schedule: Vec::new(),
-        rate_file: None,
-        record_size: 100,
-        compression_ratio: None,
         keys: Keys::Uniform { count: 10 }.into(),
-        backpressure: None,
-        transactions: None,
-        start: Duration::ZERO,
-        stop: None,
         config: ProducerConfig::default(),
+        ..parsed.producers.remove(0)
     });
 }
 
 /// A three-second trial with one broker and a topic of two partitions.
 pub(super) fn one_broker() -> TestTrial {
-    let mut trial = TestTrial::new(|_, _| Vec::new());
+    let mut trial = TestTrial::idle();
     trial.scenario.cluster.brokers = 1;
     trial.scenario.duration = S * 3;
     trial.scenario.topics.push(Topic {
@@ -70,6 +42,15 @@ pub(super) fn one_broker() -> TestTrial {
 
 fn program<F: Future<Output = ()> + 'static>(main: impl Fn(ProgramEnv) -> F + Send + Sync + 'static) -> Main {
     Arc::new(move |props| Box::pin(main(props)))
+}
+
+/// A program that shares `state` with its test.
+fn program_with<T: Send + Sync + 'static, F: Future<Output = ()> + 'static>(
+    state: &Arc<T>,
+    main: impl Fn(ProgramEnv, Arc<T>) -> F + Send + Sync + 'static,
+) -> Main {
+    let state = Arc::clone(state);
+    program(move |props| main(props, Arc::clone(&state)))
 }
 
 fn on_producer<F: Future<Output = ()> + 'static>(
@@ -98,19 +79,16 @@ fn history(result: &TestResult, node: u32, run: u32) -> Vec<&Entry> {
 #[test]
 fn sleeps_end_exactly_when_they_should() {
     let log = Arc::new(Mutex::new(Vec::new()));
-    let mut trial = TestTrial::new(|_, _| Vec::new());
-    let cloned = Arc::clone(&log);
-    trial.programs.push(on_producer(move |props| {
-        let log = Arc::clone(&cloned);
-        async move {
-            for nanos in [0, 1, 999, 1_000_000, 123_456_789, 1] {
-                let before = props.clock.now().0;
-                props.clock.sleep(Duration::from_nanos(nanos)).await;
-                log.lock().unwrap().push((nanos, props.clock.now().0 - before));
-            }
-            props.clock.sleep_until(SimTime(5)).await;
+    let mut trial = TestTrial::idle();
+    let main = program_with(&log, |props, log| async move {
+        for nanos in [0, 1, 999, 1_000_000, 123_456_789, 1] {
+            let before = props.clock.now().0;
+            props.clock.sleep(Duration::from_nanos(nanos)).await;
+            log.lock().unwrap().push((nanos, props.clock.now().0 - before));
         }
-    }));
+        props.clock.sleep_until(SimTime(5)).await;
+    });
+    trial.programs.push((Library::Producer(Box::default()), main));
     trial.run();
     let log = log.lock().unwrap();
     assert_eq!(log.len(), 6);
@@ -122,10 +100,7 @@ fn programs_run_until_they_wait_before_time_goes_on() {
     // A chain of tasks wake each other at one instant, for far longer than a single idle-detection timer lasts.
     let (sender, receiver) = std::sync::mpsc::channel();
     let sender = Mutex::new(sender);
-    let mut trial = TestTrial::new(|node, _| match node {
-        1 => (1..2000).map(|number| (US * 500 * number, Action::Nothing)).collect(),
-        _ => Vec::new(),
-    });
+    let mut trial = TestTrial::on_node_1((1..2000).map(|number| (US * 500 * number, Action::Nothing)).collect());
     trial.programs.push(on_producer(move |props| {
         let sender = sender.lock().unwrap().clone();
         async move {
@@ -164,7 +139,7 @@ fn programs_run_until_they_wait_before_time_goes_on() {
 
 #[test]
 fn a_program_that_never_waits_ends_the_trial() {
-    let mut trial = TestTrial::new(|_, _| Vec::new());
+    let mut trial = TestTrial::idle();
     trial.programs.push(on_producer(|props| async move {
         props.clock.sleep(MS * 100).await;
         std::future::poll_fn(|context| {
@@ -208,22 +183,19 @@ fn a_killed_program_never_resumes_wherever_it_waits() {
         }),
         ("delivery", producer(&normal), |props| {
             Box::pin(async move {
-                let record = record(100);
-                let _ = props.producer.unwrap().send(record).await;
+                let _ = props.producer.unwrap().send(record(100)).await;
             })
         }),
         ("room", producer(&tiny), |props| {
             Box::pin(async move {
                 for _ in 0..30 {
-                    let record = record(100);
-                    let _ = props.producer.as_ref().unwrap().send(record).enqueued().await;
+                    let _ = props.producer.as_ref().unwrap().send(record(100)).enqueued().await;
                 }
             })
         }),
         ("flush", producer(&normal), |props| {
             Box::pin(async move {
-                let record = record(100);
-                let _ = props.producer.as_ref().unwrap().send(record).enqueued().await;
+                let _ = props.producer.as_ref().unwrap().send(record(100)).enqueued().await;
                 props.producer.unwrap().flush().await;
             })
         }),
@@ -264,21 +236,15 @@ fn a_killed_program_never_resumes_wherever_it_waits() {
         let resumed = resumed.load(Ordering::Relaxed);
         assert!(resumed <= 1, "{name}: at most the second run goes on");
         let node = result.entries.last().expect("a history").process;
-        let unended: Vec<&Entry> = result
-            .entries
-            .iter()
-            .filter(|entry| entry.at.time.0 > 500_000_000)
-            .collect();
-        let zombies = unended
-            .iter()
-            .filter(|entry| entry.process == node && entry.incarnation == 0 && node.0 > 1000);
+        let unended = result.entries.iter().filter(|entry| entry.at.time.0 > 500_000_000);
+        let zombies = unended.filter(|entry| entry.process == node && entry.incarnation == 0 && node.0 > 1000);
         assert_eq!(zombies.count(), 0, "{name}");
     }
 }
 
 #[test]
 fn the_sends_of_a_killed_program_are_unknown() {
-    let mut trial = TestTrial::new(|_, _| Vec::new());
+    let mut trial = TestTrial::idle();
     add_load(&mut trial, 1000.0);
     let trial = trial.fault(MS * 500, Some(S), Kill(Target::Client("load/1".to_owned())));
     let result = trial.run();
@@ -305,31 +271,24 @@ fn the_sends_of_a_killed_program_are_unknown() {
     assert!(open.is_empty() && first.len() > 500, "{}", first.len());
     assert!(second.len() > 500);
     assert!(second.iter().all(|entry| entry.at.time.0 >= 1_000_000_000));
-    let uids = result.entries.iter().filter_map(|entry| match &entry.what {
+    let uids = Vec::from_iter(result.entries.iter().filter_map(|entry| match &entry.what {
         What::SendInvoked(sent) => Some(sent.uid),
         _ => None,
-    });
-    let uids: Vec<Uid> = uids.collect();
-    assert_eq!(
-        uids.iter().collect::<SortedSet<_>>().len(),
-        uids.len(),
-        "uids are unique"
-    );
+    }));
+    assert_eq!(SortedSet::from_iter(&uids).len(), uids.len(), "uids are unique");
     assert_eq!(uids.len() as u64, result.report.records_sent);
 }
 
 #[test]
 fn a_paused_program_stands_still() {
-    let mut trial = TestTrial::new(|_, _| Vec::new());
+    let mut trial = TestTrial::idle();
     add_load(&mut trial, 1000.0);
     let trial = trial.fault(MS * 500, Some(S), Pause(Target::Client("load/1".to_owned())));
     let result = trial.run();
     let between = |from: u64, to: u64| {
         let range = from * 1_000_000..to * 1_000_000;
-        history(&result, 1001, 0)
-            .iter()
-            .filter(|entry| range.contains(&entry.at.time.0))
-            .count()
+        let entries = history(&result, 1001, 0).into_iter();
+        entries.filter(|entry| range.contains(&entry.at.time.0)).count()
     };
     assert!(between(0, 500) > 400);
     assert_eq!(between(500, 1000), 0);
@@ -341,7 +300,7 @@ fn a_paused_program_stands_still() {
 #[test]
 fn the_load_has_its_rate_between_start_and_stop() {
     for (rate, tolerance) in [(50.0, 0.4), (1000.0, 0.1), (50_000.0, 0.02)] {
-        let mut trial = TestTrial::new(|_, _| Vec::new());
+        let mut trial = TestTrial::idle();
         add_load(&mut trial, rate);
         trial.scenario.producers[0].start = MS * 250;
         trial.scenario.producers[0].stop = Some(MS * 1250);
@@ -430,25 +389,22 @@ fn records_arrive_as_they_were_sent() {
 #[test]
 fn a_delivery_report_has_the_records_place() {
     let results = Arc::new(Mutex::new(Vec::new()));
-    let cloned = Arc::clone(&results);
     let mut trial = one_broker();
-    trial.programs.push(on_producer(move |props| {
-        let results = Arc::clone(&cloned);
-        async move {
-            props.clock.topics_exist().await;
-            let producer = props.producer.clone().unwrap();
-            let deliveries: Vec<_> = (0..3).map(|_| producer.send(record(50))).collect();
-            assert_eq!(producer.pending(), 3);
-            producer.flush().await;
-            assert_eq!(producer.pending(), 0);
-            for delivery in deliveries {
-                let end = delivery.await.map(|metadata| metadata.offset.unwrap().0);
-                results.lock().unwrap().push(end);
-            }
-            let large = producer.send(record(2_000_000)).await;
-            results.lock().unwrap().push(large.map(|_| 0));
+    let main = program_with(&results, |props, results| async move {
+        props.clock.topics_exist().await;
+        let producer = props.producer.clone().unwrap();
+        let deliveries: Vec<_> = (0..3).map(|_| producer.send(record(50))).collect();
+        assert_eq!(producer.pending(), 3);
+        producer.flush().await;
+        assert_eq!(producer.pending(), 0);
+        for delivery in deliveries {
+            let end = delivery.await.map(|metadata| metadata.offset.unwrap().0);
+            results.lock().unwrap().push(end);
         }
-    }));
+        let large = producer.send(record(2_000_000)).await;
+        results.lock().unwrap().push(large.map(|_| 0));
+    });
+    trial.programs.push((Library::Producer(Box::default()), main));
     let result = trial.run_with_brokers(false);
     let refused = Err(SendError::Refused(
         broker_core::client::producer::SendRefused::RecordTooLarge,
@@ -472,18 +428,14 @@ fn a_full_buffer_does_not_linger() {
         ..ProducerConfig::default()
     };
     let done = Arc::new(AtomicU32::new(0));
-    let cloned = Arc::clone(&done);
-    let main = program(move |props: ProgramEnv| {
-        let done = Arc::clone(&cloned);
-        async move {
-            props.clock.topics_exist().await;
-            let producer = props.producer.clone().unwrap();
-            for _ in 0..100 {
-                producer.send(record(100)).enqueued().await.unwrap();
-                done.fetch_add(1, Ordering::Relaxed);
-                // Sleep, so that the next send is the first thing that the program does at its instant.
-                props.clock.sleep(MS).await;
-            }
+    let main = program_with(&done, |props, done| async move {
+        props.clock.topics_exist().await;
+        let producer = props.producer.clone().unwrap();
+        for _ in 0..100 {
+            producer.send(record(100)).enqueued().await.unwrap();
+            done.fetch_add(1, Ordering::Relaxed);
+            // Sleep, so that the next send is the first thing that the program does at its instant.
+            props.clock.sleep(MS).await;
         }
     });
     trial.programs.push((Library::Producer(Box::new(config)), main));
@@ -495,24 +447,20 @@ fn a_full_buffer_does_not_linger() {
 fn a_full_buffer_is_waited_for() {
     let mut trial = one_broker();
     let done = Arc::new(AtomicU32::new(0));
-    let cloned = Arc::clone(&done);
     let config = ProducerConfig {
         buffer_memory: 1_000,
         batch_size: 500,
         ..ProducerConfig::default()
     };
-    let main = program(move |props: ProgramEnv| {
-        let done = Arc::clone(&cloned);
-        async move {
-            props.clock.topics_exist().await;
-            let producer = props.producer.clone().unwrap();
-            for _ in 0..100 {
-                producer.send(record(100)).enqueued().await.unwrap();
-                done.fetch_add(1, Ordering::Relaxed);
-            }
-            producer.flush().await;
+    let main = program_with(&done, |props, done| async move {
+        props.clock.topics_exist().await;
+        let producer = props.producer.clone().unwrap();
+        for _ in 0..100 {
+            producer.send(record(100)).enqueued().await.unwrap();
             done.fetch_add(1, Ordering::Relaxed);
         }
+        producer.flush().await;
+        done.fetch_add(1, Ordering::Relaxed);
     });
     trial.programs.push((Library::Producer(Box::new(config)), main));
     let result = trial.run_with_brokers(false);
@@ -527,31 +475,26 @@ fn a_full_buffer_is_waited_for() {
 #[test]
 fn a_consumer_seeks_and_reports_its_position() {
     let log = Arc::new(Mutex::new(Vec::new()));
-    let cloned = Arc::clone(&log);
     let mut trial = one_broker();
     trial.programs.push(on_producer(|props| async move {
         props.clock.topics_exist().await;
         for _ in 0..5 {
-            let record = record(50);
-            props.producer.as_ref().unwrap().send(record).await.unwrap();
+            props.producer.as_ref().unwrap().send(record(50)).await.unwrap();
         }
     }));
-    let main = program(move |props: ProgramEnv| {
-        let log = Arc::clone(&cloned);
-        async move {
-            props.clock.sleep(MS * 1500).await;
-            let mut consumer = props.consumer.unwrap();
-            let partition = TopicPartition::new("orders", 1);
-            consumer.assign([&partition]);
-            let nothing = consumer.poll(MS * 100).await.unwrap();
-            let end = consumer.position(&partition).unwrap();
-            consumer.seek(&partition, Offset(2));
-            let records = consumer.poll(S).await.unwrap();
-            let offsets: Vec<i64> = records.iter().map(|record| record.offset().0).collect();
-            let lag = consumer.lag(&partition);
-            let after = consumer.position(&partition).unwrap();
-            log.lock().unwrap().push((nothing.len(), end.0, offsets, lag, after.0));
-        }
+    let main = program_with(&log, |props, log| async move {
+        props.clock.sleep(MS * 1500).await;
+        let mut consumer = props.consumer.unwrap();
+        let partition = TopicPartition::new("orders", 1);
+        consumer.assign([&partition]);
+        let nothing = consumer.poll(MS * 100).await.unwrap();
+        let end = consumer.position(&partition).unwrap();
+        consumer.seek(&partition, Offset(2));
+        let records = consumer.poll(S).await.unwrap();
+        let offsets: Vec<i64> = records.iter().map(|record| record.offset().0).collect();
+        let lag = consumer.lag(&partition);
+        let after = consumer.position(&partition).unwrap();
+        log.lock().unwrap().push((nothing.len(), end.0, offsets, lag, after.0));
     });
     trial.programs.push((Library::Consumer(Box::default()), main));
     let result = trial.run_with_brokers(false);
@@ -566,16 +509,13 @@ fn a_consumer_seeks_and_reports_its_position() {
 #[test]
 fn programs_draw_from_streams_of_their_own() {
     let drawn = Arc::new(Mutex::new(Vec::new()));
-    let mut trial = TestTrial::new(|_, _| Vec::new());
+    let mut trial = TestTrial::idle();
     for _ in 0..2 {
-        let cloned = Arc::clone(&drawn);
-        trial.programs.push(on_producer(move |mut props| {
-            let drawn = Arc::clone(&cloned);
-            async move {
-                drawn.lock().unwrap().push(props.random.next_u64());
-                props.clock.sleep(FOREVER).await;
-            }
-        }));
+        let main = program_with(&drawn, |mut props, drawn| async move {
+            drawn.lock().unwrap().push(props.random.next_u64());
+            props.clock.sleep(FOREVER).await;
+        });
+        trial.programs.push((Library::Producer(Box::default()), main));
     }
     let trial = trial.fault(S, None, Restart(Target::Client("custom/1".to_owned())));
     trial.run();
@@ -586,29 +526,20 @@ fn programs_draw_from_streams_of_their_own() {
 #[test]
 fn without_a_reset_policy_a_poll_ends_with_an_error_until_a_seek() {
     let log = Arc::new(Mutex::new(Vec::new()));
-    let cloned = Arc::clone(&log);
     let mut trial = one_broker();
-    let main = program(move |props: ProgramEnv| {
-        let log = Arc::clone(&cloned);
-        async move {
-            let mut consumer = props.consumer.unwrap();
-            consumer.assign([("orders", 0)]);
-            let error = consumer.poll(S * 10).await.unwrap_err();
-            let partition = TopicPartition::new("orders", 0);
-            assert_eq!(
-                error.to_string(),
-                "orders/0 has no committed offset and auto.offset.reset=none: seek to a position"
-            );
-            assert_eq!(
-                error,
-                PollError::NoOffset {
-                    partition: partition.clone()
-                }
-            );
-            consumer.seek(&partition, Offset(0));
-            let after = consumer.poll(MS * 100).await;
-            log.lock().unwrap().push(after);
-        }
+    let main = program_with(&log, |props, log| async move {
+        let mut consumer = props.consumer.unwrap();
+        consumer.assign([("orders", 0)]);
+        let error = consumer.poll(S * 10).await.unwrap_err();
+        let partition = TopicPartition::new("orders", 0);
+        assert_eq!(
+            error.to_string(),
+            "orders/0 has no committed offset and auto.offset.reset=none: seek to a position"
+        );
+        consumer.seek(&partition, Offset(0));
+        assert_eq!(error, PollError::NoOffset { partition });
+        let after = consumer.poll(MS * 100).await;
+        log.lock().unwrap().push(after);
     });
     let config = ConsumerConfig {
         auto_offset_reset: AutoOffsetReset::None,

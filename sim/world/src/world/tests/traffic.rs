@@ -12,31 +12,20 @@ fn messages_of_one_connection_keep_their_order() {
     });
     trial.scenario.cluster.network.latency_mean = MS * 20;
     let result = trial.run();
-    let arrivals = result.events(2, Duration::ZERO, FOREVER);
+    let arrivals = result.all_events(2);
     for client in [1, 3] {
-        let expected: Vec<String> = (0..200)
-            .map(|number| format!("request {number} from {client}"))
-            .collect();
-        let mine: Vec<&str> = arrivals
-            .iter()
-            .copied()
-            .filter(|event| event.ends_with(&format!("from {client}")))
-            .collect();
+        let expected = Vec::from_iter((0..200).map(|number| format!("request {number} from {client}")));
+        let mut mine = arrivals.clone();
+        mine.retain(|event| event.ends_with(&format!("from {client}")));
         assert_eq!(mine, expected);
-        let responses: Vec<&str> = result.events(client, Duration::ZERO, FOREVER);
-        let responses: Vec<&str> = responses
-            .into_iter()
-            .filter(|event| event.starts_with("response"))
-            .collect();
+        let mut responses = result.all_events(client);
+        responses.retain(|event| event.starts_with("response"));
         let expected: Vec<String> = (0..200).map(|number| format!("response {number} from 2")).collect();
         assert_eq!(responses, expected);
     }
     let number = |event: &str| event.split(' ').nth(1).unwrap().parse::<u32>().unwrap();
-    let overtaken = arrivals
-        .windows(2)
-        .filter(|pair| number(pair[0]) > number(pair[1]))
-        .count();
-    assert!(overtaken > 0, "messages of different connections overtake each other");
+    let is_overtaken = arrivals.windows(2).any(|pair| number(pair[0]) > number(pair[1]));
+    assert!(is_overtaken, "messages of different connections overtake each other");
 }
 
 #[test]
@@ -51,13 +40,10 @@ fn latency_and_bandwidth_decide_when_a_message_arrives() {
         (500, 1, [101, 1], [500.0 + 4880.0, 500.0 + 4880.0 + 80.0]),
     ];
     for (latency, nic, entries, expected) in rows {
-        let mut trial = TestTrial::new(move |node, _| match node {
-            1 => vec![
-                (S, Action::Request(2, 1, entries[0])),
-                (S, Action::Request(2, 2, entries[1])),
-            ],
-            _ => Vec::new(),
-        });
+        let mut trial = TestTrial::on_node_1(vec![
+            (S, Action::Request(2, 1, entries[0])),
+            (S, Action::Request(2, 2, entries[1])),
+        ]);
         trial.scenario.cluster.network.latency_min = US * latency;
         trial.scenario.cluster.network.latency_mean = US * latency;
         trial.scenario.cluster.hardware.nic_bytes_per_sec = nic * 1_000_000;
@@ -77,10 +63,7 @@ fn latency_and_bandwidth_decide_when_a_message_arrives() {
 fn a_large_message_waits_for_the_tcp_window() {
     // The receive buffer, whether connections share the cards, and how many round trips the 96 kB request waits.
     for (buffer, is_shared, round_trips) in [(102_400, false, 0.0), (24_000, false, 3.0), (24_000, true, 3.0)] {
-        let mut trial = TestTrial::new(|node, _| match node {
-            1 => vec![(S, Action::Request(2, 1, 2_000))],
-            _ => Vec::new(),
-        });
+        let mut trial = TestTrial::on_node_1(vec![(S, Action::Request(2, 1, 2_000))]);
         let cluster = &mut trial.scenario.cluster;
         (cluster.network.latency_min, cluster.network.latency_mean) = (MS * 10, MS * 10);
         cluster.config.socket_receive_buffer_bytes = broker_core::config::Limit::at(buffer);
@@ -114,14 +97,11 @@ fn two_senders_share_the_receivers_bandwidth() {
 
 #[test]
 fn what_was_sent_over_a_closed_connection_arrives_and_is_not_answered() {
-    let result = TestTrial::new(|node, _| match node {
-        1 => vec![
-            (MS * 100, Action::Request(2, 1, 1)),
-            (MS * 103, Action::Disconnect(2)),
-            (MS * 200, Action::Request(2, 2, 1)),
-        ],
-        _ => Vec::new(),
-    })
+    let result = TestTrial::on_node_1(vec![
+        request(MS * 100, 2, 1),
+        (MS * 103, Action::Disconnect(2)),
+        request(MS * 200, 2, 2),
+    ])
     .run();
     assert_eq!(
         result.events(2, Duration::ZERO, S),
@@ -137,10 +117,7 @@ fn what_was_sent_over_a_closed_connection_arrives_and_is_not_answered() {
 #[test]
 fn a_dead_process_refuses_and_a_dead_machine_is_silent() {
     let script = |node: u32, _: u32| match node {
-        1 => vec![
-            (MS * 100, Action::Request(2, 1, 1)),
-            (MS * 500, Action::Request(2, 2, 1)),
-        ],
+        1 => vec![request(MS * 100, 2, 1), request(MS * 500, 2, 2)],
         _ => Vec::new(),
     };
     let (kill, power) = (Kill(Target::Broker(2)), PowerLoss(Target::Broker(2)));
@@ -153,12 +130,7 @@ fn a_dead_process_refuses_and_a_dead_machine_is_silent() {
         "unreachable 2",
     ];
     assert_eq!(killed.events(1, Duration::ZERO, S), expected);
-    let times: Vec<u64> = killed
-        .seen
-        .iter()
-        .filter(|seen| seen.what == "unreachable 2")
-        .map(|s| s.time)
-        .collect();
+    let times = killed.times("unreachable 2");
     assert_eq!(times[0] / 1_000_000, 301, "the kernel closes connections: one way");
     assert!(
         (times[1] - killed.time(1, "sends 2 to 2")).abs_diff(2_000_000) < 1_000,
@@ -179,10 +151,7 @@ fn a_dead_process_refuses_and_a_dead_machine_is_silent() {
 
 #[test]
 fn what_would_leave_after_the_death_never_leaves() {
-    let mut trial = TestTrial::new(|node, _| match node {
-        1 => vec![(MS * 100, Action::Request(2, 1, 1))],
-        _ => Vec::new(),
-    });
+    let mut trial = TestTrial::on_node_1(vec![request(MS * 100, 2, 1)]);
     trial.scenario.cluster.hardware.cpu_per_request = MS * 50;
     let kill = |at| PlannedFault::once(at, None, Kill(Target::Broker(2)).into());
     trial.plan = vec![kill(MS * 140)];
@@ -200,8 +169,8 @@ fn what_would_leave_after_the_death_never_leaves() {
 #[test]
 fn a_server_learns_that_its_client_is_gone() {
     let trial = TestTrial::new(|node, run| match (node, run) {
-        (1, 0) => vec![(MS * 100, Action::Request(2, 1, 1))],
-        (1, 1) => vec![(MS * 100, Action::Request(2, 2, 1))],
+        (1, 0) => vec![request(MS * 100, 2, 1)],
+        (1, 1) => vec![request(MS * 100, 2, 2)],
         _ => Vec::new(),
     });
     let result = trial.fault(MS * 300, None, Restart(Target::Broker(1))).run();
@@ -214,17 +183,8 @@ fn a_server_learns_that_its_client_is_gone() {
 
 #[test]
 fn a_server_that_answers_a_later_request_first_is_noticed() {
-    let result = TestTrial::new(|node, _| match node {
-        1 => [1, LATE, 2, 3]
-            .map(|number| (MS * 100, Action::Request(2, number, 1)))
-            .to_vec(),
-        _ => Vec::new(),
-    })
-    .run();
-    let events = result.events(2, Duration::ZERO, FOREVER);
-    let noticed: Vec<&str> = events
-        .into_iter()
-        .filter(|event| event.starts_with("answers"))
-        .collect();
+    let result = TestTrial::on_node_1([1, LATE, 2, 3].map(|number| request(MS * 100, 2, number)).to_vec()).run();
+    let mut noticed = result.all_events(2);
+    noticed.retain(|event| event.starts_with("answers"));
     assert_eq!(noticed, ["answers 1 out of order"]);
 }

@@ -9,7 +9,7 @@ use sim_scenario::scenario::parse::parse;
 
 use super::{JourneyStep, NoSuchRecord, RecordSelector};
 use crate::load::files::load_one;
-use crate::trial as runner;
+use crate::trial;
 
 fn healthy() -> Scenario {
     let text = r#"
@@ -64,7 +64,7 @@ fn offset(offset: i64) -> RecordSelector {
 }
 
 fn follow(scenario: &Scenario, seed: u64, selector: RecordSelector) -> Result<Vec<JourneyStep>, NoSuchRecord> {
-    runner::follow(scenario, &[], seed, selector, None)
+    trial::follow(scenario, &[], seed, selector, None)
 }
 
 /// The steps as text, without their times.

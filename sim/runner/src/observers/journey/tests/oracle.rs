@@ -19,7 +19,7 @@ use sim_scenario::scenario::Scenario;
 use sim_world::world;
 
 use crate::observers::journey::{Journey, JourneyStep, NoSuchRecord, Observed, RecordSelector};
-use crate::trial as runner;
+use crate::trial;
 use crate::trial::Wanted;
 use crate::trial::outcome::Outcome;
 
@@ -105,7 +105,7 @@ impl Observer for Recording {
 
 impl Recording {
     pub fn of(scenario: &Scenario, seed: u64) -> Recording {
-        let outcome = runner::run(scenario, seed, Wanted::default());
+        let outcome = trial::run(scenario, seed, Wanted::default());
         let scenario = &*scenario.case(seed);
         let setup = world::Setup {
             scenario,

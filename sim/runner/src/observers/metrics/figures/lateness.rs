@@ -436,20 +436,21 @@ mod tests {
                 Err(outcome) => delays.interruptions.push(Interruption::new(due, 1, outcome)),
             }
         }
-        let lateness = Lateness::new(
-            &delays,
-            time(0)..time(200),
-            time(210),
-            Configured {
-                failure_share,
-                ..Configured::default()
-            },
-        );
+        let configured = Configured {
+            failure_share,
+            ..Configured::default()
+        };
+        let lateness = Lateness::new(&delays, time(0)..time(200), time(210), configured);
         let mut baseline = lateness.baseline(time(FAULT));
         let window = time(FAULT)..time(FAULT + 35);
         lateness.allow_for_chance(&mut baseline, &window, core::slice::from_ref(&window));
         let episodes = lateness.episodes(time(FAULT), &baseline);
         Some(episodes.last()?.end.seconds().round() as u64)
+    }
+
+    /// The outcome of a record that is done promptly unless it is hit.
+    fn prompt_unless(is_hit: bool, outcome: RecordOutcome) -> Outcome {
+        if is_hit { Err(outcome) } else { Ok(0.01) }
     }
 
     /// The wait of a record during a stall: records due in `period` wait until its end.
@@ -500,32 +501,17 @@ mod tests {
         ] {
             for every in [1, 12] {
                 let is_hit = |due, index| (100.0..130.0).contains(&due) && index % every == 0;
-                let end = recovered(
-                    0.0,
-                    |due, index| if is_hit(due, index) { Err(outcome) } else { Ok(0.01) },
-                );
+                let end = recovered(0.0, |due, index| prompt_unless(is_hit(due, index), outcome));
                 assert_eq!(end, Some(130), "{outcome:?} in one of {every}");
             }
         }
-        let never_read = |due, _| {
-            if due < 100.0 {
-                Ok(0.01)
-            } else {
-                Err(RecordOutcome::Remaining)
-            }
-        };
+        let never_read = |due, _| prompt_unless(due >= 100.0, RecordOutcome::Remaining);
         assert_eq!(recovered(0.0, never_read), Some(210));
     }
 
     #[test]
     fn usual_setbacks_are_no_outage_and_hide_none() {
-        let flaky = |index: u64| {
-            if index * 7 % 10 < 3 {
-                Err(RecordOutcome::Retried)
-            } else {
-                Ok(0.01)
-            }
-        };
+        let flaky = |index: u64| prompt_unless(index * 7 % 10 < 3, RecordOutcome::Retried);
         assert_eq!(recovered(0.0, |_, index| flaky(index)), None);
         for outcome in [RecordOutcome::Retried, RecordOutcome::Lost] {
             let outage = |due, index| {
@@ -577,13 +563,7 @@ mod tests {
 
     #[test]
     fn a_rare_failure_is_usual_if_the_scenario_says_so() {
-        let once = |_, index| {
-            if index == 1_100 {
-                Err(RecordOutcome::Retried)
-            } else {
-                Ok(0.01)
-            }
-        };
+        let once = |_, index| prompt_unless(index == 1_100, RecordOutcome::Retried);
         assert_eq!(recovered(0.001, once), None);
         assert_eq!(recovered(0.0, once), Some(110));
     }

@@ -2,7 +2,7 @@
 
 use broker_core::config::KafkaVersion;
 use broker_core::types::{ProducerId, TopicName};
-use sim_check::{Checks, Contract};
+use sim_check::Contract;
 
 use super::*;
 
@@ -43,7 +43,7 @@ fn served(timeout: Option<u64>, steps: &str) -> Vec<i64> {
         let mut contract = Contract::default();
         contract.config.version = KafkaVersion::V3_9;
         contract.config.offsets_commit_timeout_ms = seconds * 1_000;
-        feed.0.model = Checks::of(&contract).with_rules(|_| false);
+        feed.model = Checks::of(&contract).with_rules(|_| false);
     }
     feed.start_coordinator();
     for (second, step) in (1..).zip(steps.split("; ")) {
@@ -81,7 +81,7 @@ fn served(timeout: Option<u64>, steps: &str) -> Vec<i64> {
             action => panic!("unknown verb {action}"),
         }
     }
-    let groups = feed.0.model.view().groups(at(60_000).time);
+    let groups = feed.model.view().groups(at(60_000).time);
     let positions = groups.values().flat_map(|group| group.positions.values());
     positions.flat_map(Steps::changes).map(|(_, offset)| offset).collect()
 }

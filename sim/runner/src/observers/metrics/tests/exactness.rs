@@ -15,14 +15,7 @@ impl Feed {
     }
 
     pub(super) fn seek(&mut self, ms: u64, offset: i64) {
-        self.entry(
-            ms,
-            READER,
-            What::SeekInvoked(SeekInvoked {
-                partition: orders(0),
-                to: Offset(offset),
-            }),
-        );
+        self.seek_as(ms, READER, orders(0), offset);
     }
 
     /// Sends a record at `ms`, which is committed and acknowledged after `wait`.
@@ -30,16 +23,11 @@ impl Feed {
         let record = sent_record(offset as u64 + 1, false);
         let mut batch = BatchBuilder::new();
         batch.push(Timestamp(0), None, Some(&record.uid.0.to_be_bytes()), &[]);
-        let ok = SendsOk {
-            uids: vec![record.uid],
-            partition: orders(0),
-            base_offset: Some(Offset(offset)),
-            acks: Acks::All,
-        };
+        let ok = acked(record.uid.0, offset);
         self.entry(ms, PRODUCER, What::SendInvoked(record));
         self.store(ms + wait, (BROKER, BROKER), (orders(0), offset), batch.build());
         self.replicate(ms + wait, BROKER, orders(0), offset + 1);
-        self.entry(ms + wait, PRODUCER, What::SendsOk(ok));
+        self.entry(ms + wait, PRODUCER, ok);
     }
 
     /// The readers get the record that [`Feed::write`] wrote at this offset.
@@ -162,15 +150,7 @@ fn a_move_that_delays_a_producer_has_a_recovery_however_late_it_does_so() {
 #[test]
 fn a_group_is_not_set_back_by_a_topic_that_it_does_not_read() {
     let mut feed = Feed::with_topic();
-    let partition = TopicPartition::new(TopicId(200), 0);
-    feed.entry(
-        0,
-        AUDITOR,
-        What::SeekInvoked(SeekInvoked {
-            partition,
-            to: Offset(0),
-        }),
-    );
+    feed.seek_as(0, AUDITOR, TopicPartition::new(TopicId(200), 0), 0);
     feed.write(1_000, 5, 0);
     feed.read(1_010, 0);
     feed.write(11_000, 9_000, 1);

@@ -1,9 +1,11 @@
 use broker_core::protocol::record_batch::BatchBuilder;
 use broker_core::protocol::{Acks, ErrorCode, Header, RecordBatch};
+use broker_core::sorted::SortedSet;
 use broker_core::trace::{self, Event, GroupState, ReplicaRole, ResetCause, StartCause};
 use broker_core::types::{
     GroupEpoch, GroupId, LeaderEpoch, Offset, PartitionEpoch, PartitionIndex, Timestamp, TopicId,
 };
+use sim_check::{Checks, Finish};
 use sim_events::history::{
     At, Effect, Entry, Environment, Observer, PolledRecord, ProcessEnded, ProcessOutcome, Processing, SeekInvoked,
     SendFailed, SendUnknown, SendsOk, SentRecord, Uid, What,
@@ -46,8 +48,11 @@ fn batch_of(count: i64, headers: &[Header]) -> RecordBatch {
     builder.build()
 }
 
-/// Feeds the events of one trial to [`Metrics`]. Times are in milliseconds.
-struct Feed(Metrics);
+/// Feeds the events of one trial to a [`Gatherer`] and its model. Times are in milliseconds.
+struct Feed {
+    gatherer: Gatherer,
+    model: Checks,
+}
 
 impl Feed {
     fn new(bucket_ms: u64) -> Feed {
@@ -59,20 +64,26 @@ impl Feed {
         ];
         let clients = clients.map(|(node, group)| (node, group.to_owned())).into();
         let names = [(BROKER, "broker 1".to_owned())].into();
-        Feed(Metrics::new(Duration::from_millis(bucket_ms), clients).with_names(names))
+        Feed {
+            gatherer: Gatherer::new(Duration::from_millis(bucket_ms), clients).with_names(names),
+            model: Checks::without_rules().with_records(|options| (options.delays, options.sends) = (true, true)),
+        }
     }
 
     fn entry(&mut self, ms: u64, process: NodeId, what: What) {
-        self.0.entry(&Entry {
+        let entry = Entry {
             at: at(ms),
             process,
             incarnation: 0,
             what,
-        });
+        };
+        self.gatherer.entry(self.model.view(), &entry);
+        self.model.entry(&entry);
     }
 
     fn event(&mut self, ms: u64, node: NodeId, event: Event) {
-        self.0.event(at(ms), node, &event);
+        self.gatherer.event(self.model.view(), at(ms), node, &event);
+        self.model.event(at(ms), node, &event);
     }
 
     fn send(&mut self, ms: u64) {
@@ -132,35 +143,28 @@ impl Feed {
 
     /// The leader appends the records up to `to` that it lacks, and commits them.
     fn high_watermark(&mut self, ms: u64, partition: TopicPartition, from: i64, to: i64) {
-        let end = self.0.model.view().committed_end(partition).0;
+        let end = self.model.view().committed_end(partition).0;
         if end < to {
             self.store(ms, (BROKER, BROKER), (partition, end), batch_of(to - end, &[]));
         }
-        self.high_watermark_as((BROKER, ReplicaRole::Leader), ms, partition, from, to);
+        self.event(ms, BROKER, advanced(ReplicaRole::Leader, partition, from, to));
     }
 
-    fn high_watermark_as(
-        &mut self,
-        replica: (NodeId, ReplicaRole),
-        ms: u64,
-        partition: TopicPartition,
-        from: i64,
-        to: i64,
-    ) {
-        let (node, role) = replica;
-        let (from, to) = (Offset(from), Offset(to));
-        let leader_epoch = LeaderEpoch(0);
-        self.event(
-            ms,
-            node,
-            Event::HighWatermarkChanged(trace::HighWatermarkChanged {
-                partition,
-                role,
-                leader_epoch,
-                from,
-                to,
-            }),
-        );
+    /// A consumer without a position starts at `to`.
+    fn reset(&mut self, ms: u64, node: NodeId, partition: TopicPartition, to: i64) {
+        let event = trace::PositionReset {
+            partition,
+            from: None,
+            to: Offset(to),
+            cause: ResetCause::NoPosition,
+            leader_epoch: None,
+        };
+        self.event(ms, node, Event::PositionReset(event));
+    }
+
+    fn seek_as(&mut self, ms: u64, node: NodeId, partition: TopicPartition, to: i64) {
+        let to = Offset(to);
+        self.entry(ms, node, What::SeekInvoked(SeekInvoked { partition, to }));
     }
 
     fn poll(&mut self, ms: u64, process: NodeId, records: &[(TopicPartition, i64)]) {
@@ -180,8 +184,39 @@ impl Feed {
     }
 
     fn finish(self, ms: u64) -> Series {
-        self.0.finish(at(ms).time, Times::default())
+        let (model, end) = (self.model, at(ms).time);
+        let mut series = self
+            .gatherer
+            .finish(model.view(), Conditions::default(), end, Times::default());
+        let mut judged = model.finish(Finish {
+            settled: true,
+            cut_off: None,
+            logs: &SortedSet::new(),
+        });
+        series.add_records(&mut judged.records);
+        series
     }
+}
+
+/// A replica's high watermark moves, in the first leader epoch.
+fn advanced(role: ReplicaRole, partition: TopicPartition, from: i64, to: i64) -> Event {
+    Event::HighWatermarkChanged(trace::HighWatermarkChanged {
+        partition,
+        role,
+        leader_epoch: LeaderEpoch(0),
+        from: Offset(from),
+        to: Offset(to),
+    })
+}
+
+/// The acknowledgement of a record at `offset` of `orders/0`.
+fn acked(uid: u64, offset: i64) -> What {
+    What::SendsOk(SendsOk {
+        uids: vec![Uid(uid)],
+        partition: orders(0),
+        base_offset: Some(Offset(offset)),
+        acks: Acks::All,
+    })
 }
 
 fn at(ms: u64) -> At {
@@ -240,7 +275,7 @@ fn only_a_data_partition_s_leader_commits_and_never_twice() {
             feed.store(150, (node, BROKER), (orders(0), offset), batch_of(1, &[]));
         }
     }
-    feed.high_watermark_as((follower, ReplicaRole::Follower), 200, orders(0), 0, 13);
+    feed.event(200, follower, advanced(ReplicaRole::Follower, orders(0), 0, 13));
     feed.replicate(300, BROKER, orders(0), 10);
     // The next leader starts with a stale high watermark.
     feed.lead(1200, next_leader, orders(0), 13);
@@ -275,33 +310,16 @@ fn lag_is_what_is_committed_and_not_yet_given_to_the_group() {
 
 #[test]
 fn a_consumer_that_never_gets_a_record_is_behind_from_where_it_began() {
-    use broker_core::trace::ResetCause;
     let mut feed = Feed::new(1000);
     feed.high_watermark(500, orders(0), 0, 4);
     feed.high_watermark(500, orders(1), 0, 4);
-    let reset = |partition, to| {
-        Event::PositionReset(trace::PositionReset {
-            partition,
-            from: None,
-            to: Offset(to),
-            cause: ResetCause::NoPosition,
-            leader_epoch: None,
-        })
-    };
-    feed.event(1500, READER, reset(orders(0), 0));
+    feed.reset(1500, READER, orders(0), 0);
     // A reader that starts at the latest offset has no lag from earlier records.
-    feed.event(1500, AUDITOR, reset(orders(0), 4));
+    feed.reset(1500, AUDITOR, orders(0), 4);
     feed.high_watermark(2500, orders(0), 4, 9);
     // A partition that nothing was committed in, and a position beyond the end.
-    feed.event(1500, READER, reset(orders(2), 3));
-    feed.entry(
-        2500,
-        READER,
-        What::SeekInvoked(SeekInvoked {
-            partition: orders(1),
-            to: Offset(3),
-        }),
-    );
+    feed.reset(1500, READER, orders(2), 3);
+    feed.seek_as(2500, READER, orders(1), 3);
     let series = feed.finish(3000);
     assert_eq!(
         lags(&series),
@@ -319,17 +337,7 @@ fn records_that_close_a_trial_count_nowhere() {
     let mut feed = Feed::new(1000);
     let uid = Uid(7);
     let sent = sent_record(uid.0, true);
-    feed.event(
-        100,
-        READER,
-        Event::PositionReset(trace::PositionReset {
-            partition: orders(0),
-            from: None,
-            to: Offset(0),
-            cause: ResetCause::NoPosition,
-            leader_epoch: None,
-        }),
-    );
+    feed.reset(100, READER, orders(0), 0);
     feed.high_watermark(500, orders(0), 0, 3);
     feed.entry(600, PRODUCER, What::SendInvoked(sent));
     // The probe is at offset 3, followed by two more records.
@@ -337,17 +345,7 @@ fn records_that_close_a_trial_count_nowhere() {
     feed.store(1500, (BROKER, BROKER), (orders(0), 3), probe);
     feed.replicate(1500, BROKER, orders(0), 4);
     feed.high_watermark(1500, orders(0), 4, 6);
-    let (partition, base_offset, acks) = (orders(0), Some(Offset(3)), Acks::All);
-    feed.entry(
-        1600,
-        PRODUCER,
-        What::SendsOk(SendsOk {
-            uids: vec![uid],
-            partition,
-            base_offset,
-            acks,
-        }),
-    );
+    feed.entry(1600, PRODUCER, acked(uid.0, 3));
     feed.poll(2500, READER, &[(orders(0), 0), (orders(0), 1), (orders(0), 2)]);
     let series = feed.finish(3000);
     assert_eq!(series.throughput.produced, [0.0, 0.0, 0.0]);
@@ -442,14 +440,11 @@ fn bands_open_and_close_with_the_environments_events() {
 
 #[test]
 fn a_group_is_behind_its_committed_position_and_owns_its_partitions_for_a_time() {
-    let metrics = Metrics::new(Duration::from_secs(1), SortedMap::new())
-        .with_names(SortedMap::from([(NodeId(7), "billing/1 client 2".to_owned())]));
-    let mut feed = Feed(metrics);
-    let partition = TopicPartition::new(TopicId(100), 0);
-    let at = |seconds: u64| At {
-        step: seconds,
-        time: SimTime(seconds * 1_000_000_000),
-    };
+    let mut feed = Feed::new(1_000);
+    let member = NodeId(7);
+    let names = [(member, "billing/1 client 2".to_owned())].into();
+    feed.gatherer = Gatherer::new(Duration::from_secs(1), SortedMap::new()).with_names(names);
+    let partition = orders(0);
     let group: GroupId = "billing".into();
     let stable = Event::GroupChanged(trace::GroupChanged {
         group: group.clone(),
@@ -463,49 +458,31 @@ fn a_group_is_behind_its_committed_position_and_owns_its_partitions_for_a_time()
         epoch: GroupEpoch(1),
         partitions: vec![partition],
     });
-    let begins = Event::PositionReset(trace::PositionReset {
-        partition,
-        from: None,
-        to: Offset(0),
-        cause: ResetCause::NoPosition,
-        leader_epoch: None,
-    });
     feed.start_coordinator();
     feed.high_watermark(1_000, partition, 0, 10);
-    let metrics = &mut feed.0;
-    metrics.event(at(1), NodeId(1), &stable);
-    metrics.event(at(1), NodeId(1), &stable);
-    metrics.event(at(2), NodeId(7), &assigned);
-    metrics.event(at(2), NodeId(7), &begins);
+    feed.event(1_000, BROKER, stable.clone());
+    feed.event(1_000, BROKER, stable);
+    feed.event(2_000, member, assigned);
+    feed.reset(2_000, member, partition, 0);
     feed.commit(3_000, BROKER, 0, 4);
     feed.replicate(3_000, BROKER, commits::OFFSETS, 1);
-    let mut metrics = feed.0;
-    let work = |seconds, outcome| Entry {
-        at: at(seconds),
-        process: NodeId(7),
-        incarnation: 0,
-        what: What::ProcessEnded(ProcessEnded {
-            processing: Processing {
-                group: Some(group.clone()),
-                partition,
-                offset: Offset(0),
-                uid: None,
-                attempt: 1,
-            },
-            outcome,
-        }),
-    };
-    metrics.entry(&work(3, ProcessOutcome::Processed));
-    metrics.entry(&work(3, ProcessOutcome::WillRetry));
-    metrics.entry(&work(4, ProcessOutcome::Retried(Uid(1))));
-    metrics.entry(&work(4, ProcessOutcome::DeadLettered(Uid(1))));
-    metrics.entry(&Entry {
-        at: at(5),
-        process: NodeId(7),
-        incarnation: 0,
-        what: What::Environment(Environment::Killed),
-    });
-    let series = metrics.finish(SimTime(6_000_000_000), Times::default());
+    for (ms, outcome) in [
+        (3_000, ProcessOutcome::Processed),
+        (3_000, ProcessOutcome::WillRetry),
+        (4_000, ProcessOutcome::Retried(Uid(1))),
+        (4_000, ProcessOutcome::DeadLettered(Uid(1))),
+    ] {
+        let processing = Processing {
+            group: Some(group.clone()),
+            partition,
+            offset: Offset(0),
+            uid: None,
+            attempt: 1,
+        };
+        feed.entry(ms, member, What::ProcessEnded(ProcessEnded { processing, outcome }));
+    }
+    feed.environment(5_000, member, Environment::Killed);
+    let series = feed.finish(6_000);
     let [group] = &series.groups[..] else {
         panic!("{:?}", series.groups)
     };
@@ -524,48 +501,18 @@ fn a_group_is_behind_its_committed_position_and_owns_its_partitions_for_a_time()
 fn sends_and_their_answers_count_for_their_programs_and_probes_for_nobody() {
     let mut feed = Feed::new(500);
     let sent = |uid: u64, is_probe: bool| What::SendInvoked(sent_record(uid, is_probe));
-    let ok = |uid: u64| {
-        What::SendsOk(SendsOk {
-            uids: vec![Uid(uid)],
-            partition: orders(0),
-            base_offset: Some(Offset(uid as i64)),
-            acks: Acks::All,
-        })
-    };
-    let error = ErrorCode::RequestTimedOut;
+    let (partition, error) = (None, ErrorCode::RequestTimedOut);
+    let failed = |uid| What::SendFailed(SendFailed { uid, partition, error });
+    let unknown = |uid| What::SendUnknown(SendUnknown { uid, partition, error });
     for uid in 1..=6 {
         feed.entry(uid * 10, PRODUCER, sent(uid, uid > 4));
     }
-    feed.entry(700, PRODUCER, ok(1));
-    feed.entry(
-        710,
-        PRODUCER,
-        What::SendFailed(SendFailed {
-            uid: Uid(2),
-            partition: None,
-            error,
-        }),
-    );
-    feed.entry(
-        720,
-        PRODUCER,
-        What::SendUnknown(SendUnknown {
-            uid: Uid(3),
-            partition: None,
-            error,
-        }),
-    );
-    feed.entry(730, PRODUCER, ok(4));
-    feed.entry(740, PRODUCER, ok(5));
-    feed.entry(
-        750,
-        PRODUCER,
-        What::SendFailed(SendFailed {
-            uid: Uid(6),
-            partition: None,
-            error,
-        }),
-    );
+    feed.entry(700, PRODUCER, acked(1, 1));
+    feed.entry(710, PRODUCER, failed(Uid(2)));
+    feed.entry(720, PRODUCER, unknown(Uid(3)));
+    feed.entry(730, PRODUCER, acked(4, 4));
+    feed.entry(740, PRODUCER, acked(5, 5));
+    feed.entry(750, PRODUCER, failed(Uid(6)));
     feed.poll(800, READER, &[(orders(0), 0), (orders(0), 1)]);
     feed.high_watermark(900, orders(0), 0, 3);
     let counts = feed.finish(1_000).counts;

@@ -32,10 +32,6 @@ impl Feed {
         };
         self.event(ms, node, Event::PartitionChanged(event));
     }
-
-    fn operations(self, end_ms: u64) -> Operations {
-        self.0.finish(at(end_ms).time, Times::default()).operations
-    }
 }
 
 #[test]
@@ -54,7 +50,7 @@ fn a_move_has_the_committed_records_left_that_retention_has_not_deleted() {
     feed.applies(450, BROKER, 11, false);
     // A lagging node that applies the old record does not restart the move.
     feed.applies(550, NEW, 10, true);
-    let moves = feed.operations(600).moves;
+    let moves = feed.finish(600).operations.moves;
     assert_eq!(moves[0].partitions, [0, 1, 1, 1, 0, 0]);
     assert_eq!(moves[0].records, [0, 40, 60, 35, 0, 0]);
 }
@@ -63,8 +59,9 @@ fn a_move_has_the_committed_records_left_that_retention_has_not_deleted() {
 fn the_rate_of_a_network_card_stays_when_buckets_widen() {
     let mut feed = Feed::new(500);
     for sample in 1..=1_000 {
-        feed.0.carried(at(sample * 500), BROKER, sample * 50, sample * 150);
+        feed.gatherer
+            .carried(at(sample * 500), BROKER, sample * 50, sample * 150);
     }
-    let card = &feed.operations(500_000).network[0];
+    let card = &feed.finish(500_000).operations.network[0];
     assert_eq!((&card.received, &card.sent), (&vec![100; 250], &vec![300; 250]));
 }

@@ -11,10 +11,6 @@ const FETCHED: RecordCause = RecordCause::Acquired {
     lock: Duration::from_secs(30),
 };
 
-fn jobs() -> TopicPartition {
-    TopicPartition::new(TopicId(100), 0)
-}
-
 fn loaded(epoch: i32, batches: Vec<StateBatch>) -> SharePartitionChange {
     SharePartitionChange::Loaded {
         leader_epoch: LeaderEpoch(epoch),
@@ -39,7 +35,7 @@ fn records(first: i64, last: i64, state: RecordState, cause: RecordCause) -> Sha
 #[test]
 fn the_series_follow_the_current_leader() {
     let mut feed = Feed::new(1_000);
-    feed.high_watermark(1, jobs(), 0, 10);
+    feed.high_watermark(1, orders(0), 0, 10);
     let accepted = StateBatch {
         first_offset: Offset(3),
         last_offset: Offset(5),
@@ -65,7 +61,7 @@ fn the_series_follow_the_current_leader() {
     ] {
         let event = SharePartitionChanged {
             group: "queue".into(),
-            partition: jobs(),
+            partition: orders(0),
             change,
         };
         feed.event(

@@ -17,7 +17,7 @@ impl Feed {
         let mut feed = Feed::new(1_000);
         let (partition, zero) = (orders(0), Offset::ZERO);
         for reader in [READER, AUDITOR] {
-            feed.entry(0, reader, What::SeekInvoked(SeekInvoked { partition, to: zero }));
+            feed.seek_as(0, reader, partition, 0);
         }
         let served = trace::FetchServed {
             partition,

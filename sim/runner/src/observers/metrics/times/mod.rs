@@ -103,7 +103,7 @@ pub struct Times {
     parts: Vec<Part>,
     /// The latencies by program and topic, in a trial that has no `parts`.
     by_client: Vec<(Span, String, String, Distribution)>,
-    /// The exact changes of each level and count. [`Metrics::finish`](super::Metrics::finish) sets this.
+    /// The exact changes of each level and count. `Gatherer::finish` sets this.
     pub(super) exact: Option<Box<Exact>>,
 }
 
@@ -136,7 +136,8 @@ fn span_of(quantity: Quantity) -> Option<Span> {
 }
 
 impl Stopwatch {
-    /// See [`Timer::new`](super::Timer::new).
+    /// Times the records sent from `warm_up` on. `programs` maps each client node to its group's name. Without
+    /// `keeps_each`, individual samples are dropped and only [`Times::latencies`] is available.
     pub fn new(warm_up: SimTime, programs: SortedMap<NodeId, String>, keeps_each: bool) -> Stopwatch {
         let mut names: SortedMap<&str, NodeId> = SortedMap::new();
         let mut first_of_program = IndexedMap::new();

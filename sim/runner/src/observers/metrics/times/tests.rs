@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use broker_core::protocol::{Acks, ErrorCode};
 use broker_core::trace::TopicCreated;
 use broker_core::types::{LeaderEpoch, Offset};
+use sim_check::Checks;
 use sim_events::history::{At, Observer, Processing};
 use sim_scenario::nemesis;
 use sim_scenario::scenario::parse::parse;
 use sim_world::world::{self, Setup};
 
 use super::*;
-use crate::observers::metrics::Timer;
 use crate::observers::metrics::tests::sent_record;
 
 const TOPIC: TopicId = TopicId(100);
@@ -18,25 +18,53 @@ const CHECKOUT: NodeId = NodeId(1000);
 const BILLING: NodeId = NodeId(1001);
 const OTHER_BILLING: NodeId = NodeId(1002);
 
-struct Feed(Timer);
+/// Feeds a stopwatch, and the model in which the stopwatch looks up sends.
+struct Feed {
+    stopwatch: Stopwatch,
+    model: Checks,
+    entries: Vec<Entry>,
+}
+
+impl Observer for Feed {
+    fn event(&mut self, _: At, _: NodeId, event: &Event) {
+        self.stopwatch.event(event);
+    }
+
+    fn entry(&mut self, entry: &Entry) {
+        if matches!(entry.what, What::SendInvoked(_)) {
+            self.model.entry(entry);
+        }
+        let model = self.model.view();
+        self.stopwatch.entry(entry, &|uid| model.timing(uid));
+        self.entries.push(entry.clone());
+    }
+}
 
 impl Feed {
+    fn of(stopwatch: Stopwatch) -> Feed {
+        Feed {
+            stopwatch,
+            model: Checks::without_rules(),
+            entries: Vec::new(),
+        }
+    }
+
     fn new(warm_up: u64) -> Feed {
         let programs = [(CHECKOUT, "checkout"), (BILLING, "billing"), (OTHER_BILLING, "billing")];
         let programs = programs.map(|(node, name)| (node, name.to_owned()));
-        let mut timer = Timer::new(at(warm_up), programs.into(), true);
-        timer.event(&Event::TopicCreated(TopicCreated {
+        let mut stopwatch = Stopwatch::new(at(warm_up), programs.into(), true);
+        stopwatch.event(&Event::TopicCreated(TopicCreated {
             name: "orders".into(),
             topic: TOPIC,
             offset: Offset(0),
             config: Box::default(),
         }));
-        Feed(timer)
+        Feed::of(stopwatch)
     }
 
-    fn entry(&mut self, ms: u64, process: NodeId, what: What) {
+    fn write(&mut self, ms: u64, process: NodeId, what: What) {
         let at = At { step: 0, time: at(ms) };
-        self.0.entry(&Entry {
+        self.entry(&Entry {
             at,
             process,
             incarnation: 0,
@@ -45,7 +73,7 @@ impl Feed {
     }
 
     fn send(&mut self, ms: u64, uid: u64, is_probe: bool) {
-        self.entry(ms, CHECKOUT, What::SendInvoked(sent_record(uid, is_probe)));
+        self.write(ms, CHECKOUT, What::SendInvoked(sent_record(uid, is_probe)));
     }
 
     fn ok(&mut self, ms: u64, uids: &[u64], partition: i32) {
@@ -55,7 +83,7 @@ impl Feed {
             base_offset: Some(Offset(0)),
             acks: Acks::All,
         };
-        self.entry(ms, CHECKOUT, What::SendsOk(ok));
+        self.write(ms, CHECKOUT, What::SendsOk(ok));
     }
 
     fn fail(&mut self, ms: u64, uid: u64, partition: i32) {
@@ -64,7 +92,7 @@ impl Feed {
             partition: Some(TopicPartition::new(TOPIC, partition)),
             error: ErrorCode::RequestTimedOut,
         };
-        self.entry(ms, CHECKOUT, What::SendFailed(failed));
+        self.write(ms, CHECKOUT, What::SendFailed(failed));
     }
 
     fn poll(&mut self, ms: u64, uids: &[u64]) {
@@ -76,11 +104,11 @@ impl Feed {
             fingerprint: 0,
             is_probe: false,
         });
-        self.entry(ms, BILLING, What::Polled(polled.collect()));
+        self.write(ms, BILLING, What::Polled(polled.collect()));
     }
 
     fn millis(self, quantity: Quantity) -> Vec<f64> {
-        let times = self.0.finish().of(quantity, None).unwrap_or_default();
+        let times = self.stopwatch.finish().of(quantity, None).unwrap_or_default();
         times.into_iter().map(Time::millis).collect()
     }
 }
@@ -99,17 +127,17 @@ pub(in crate::observers::metrics) fn times() -> Times {
     feed.poll(140, &[1, 2]);
     feed.send(1_000, 5, false);
     feed.ok(2_010, &[5], 0);
-    feed.0.finish()
+    feed.stopwatch.finish()
 }
 
 #[test]
 fn latencies_do_not_need_the_single_times() {
     let [with, without] = [true, false].map(|keeps_each| {
-        let mut feed = Feed(Timer::new(at(0), SortedMap::new(), keeps_each));
+        let mut feed = Feed::of(Stopwatch::new(at(0), SortedMap::new(), keeps_each));
         feed.send(100, 1, false);
         feed.ok(110, &[1], 0);
         feed.poll(140, &[1]);
-        feed.0.finish()
+        feed.stopwatch.finish()
     });
     assert_eq!((with.latencies().len(), without.latencies()), (2, with.latencies()));
     let is_kept = |times: &Times| times.of(Quantity::PublishLatency, None).is_some();
@@ -185,29 +213,12 @@ fn workers_process_nothing_while_records_wait() {
     for (uid, ms) in [(1, 0), (2, 100), (3, 5_000)] {
         feed.send(ms, uid, false);
     }
-    feed.entry(10, BILLING, ended(1, ProcessOutcome::Processed));
+    feed.write(10, BILLING, ended(1, ProcessOutcome::Processed));
     // The failed first attempt at record 2 does not end the wait, and a switch to another member does not restart it.
-    feed.entry(2_000, BILLING, ended(2, ProcessOutcome::WillRetry));
-    feed.entry(6_000, OTHER_BILLING, ended(2, ProcessOutcome::Processed));
-    feed.entry(6_010, BILLING, ended(3, ProcessOutcome::Skipped));
+    feed.write(2_000, BILLING, ended(2, ProcessOutcome::WillRetry));
+    feed.write(6_000, OTHER_BILLING, ended(2, ProcessOutcome::Processed));
+    feed.write(6_010, BILLING, ended(3, ProcessOutcome::Skipped));
     assert_eq!(feed.millis(Quantity::Pause), [10.0, 5_900.0, 10.0]);
-}
-
-/// Feeds a timer, and also keeps the history entries for comparison.
-struct Twice {
-    timer: Timer,
-    entries: Vec<Entry>,
-}
-
-impl Observer for Twice {
-    fn event(&mut self, _: At, _: NodeId, event: &Event) {
-        self.timer.event(event);
-    }
-
-    fn entry(&mut self, entry: &Entry) {
-        self.timer.entry(entry);
-        self.entries.push(entry.clone());
-    }
 }
 
 /// Recomputes the latencies from the history, entry by entry.
@@ -220,6 +231,7 @@ fn the_history_has_the_same_latencies() {
                 faults = [{ at = \"4s\", for = \"3s\", kill = \"leader of orders/0\" }]";
     let scenario = parse("s", "s.toml", text).expect("a scenario").scenario;
     let plan = nemesis::plan(&scenario, 1);
+    let feed = Feed::of(Stopwatch::new(SimTime(0), SortedMap::new(), true));
     let setup = Setup {
         scenario: &scenario,
         plan: &plan,
@@ -227,12 +239,8 @@ fn the_history_has_the_same_latencies() {
         trace: false,
         gauge: None,
     };
-    let watch = Twice {
-        timer: Timer::new(SimTime(0), SortedMap::new(), true),
-        entries: Vec::new(),
-    };
-    let (_, Twice { timer, entries }) = world::run(setup, &[], watch);
-    let times = timer.finish();
+    let (_, feed) = world::run(setup, &[], feed);
+    let (times, entries) = (feed.stopwatch.finish(), feed.entries);
     let sent: BTreeMap<Uid, u64> = entries
         .iter()
         .filter_map(|entry| match &entry.what {
@@ -250,12 +258,8 @@ fn the_history_has_the_same_latencies() {
         nanos
     };
     let timed = |quantity| {
-        let mut nanos: Vec<u64> = times
-            .of(quantity, None)
-            .expect("some")
-            .iter()
-            .map(|time| time.nanos)
-            .collect();
+        let times = times.of(quantity, None).expect("some");
+        let mut nanos = Vec::from_iter(times.iter().map(|time| time.nanos));
         nanos.sort_unstable();
         nanos
     };

@@ -8,17 +8,13 @@ use sim_scenario::scenario::{CommitMode, Topic};
 
 use super::Trial;
 use crate::trial::outcome::faults::BETWEEN_NODES;
+use crate::trial::outcome::pending;
 use crate::trial::outcome::{Limit, Limited};
 
 impl Trial<'_> {
     /// Why real Kafka might have exceeded a limit that this trial stayed within, if there is a reason.
     pub(super) fn why_safer_than_kafka(&self, limit: &Limit) -> Option<String> {
-        let is_on = |count: Count| match limit.on {
-            _ if limit.kind == Kind::AtLeast => false,
-            Limited::Count(limited) => limited == count,
-            Limited::Check(check) => count.checks().contains(&check.id()),
-            Limited::Measure(_) => false,
-        };
+        let is_on = |count| limit.kind != Kind::AtLeast && pending::is_on(limit, &[count]);
         let is_on_log = is_on(Count::Lost) || limit.on == Limited::Check(Check::InconsistentOffset);
         let (difference, id, edit) = if (is_on_log || is_on(Count::Duplicated)) && self.activity.has_safer_recovery {
             (

@@ -22,6 +22,12 @@ fn topic(name: &str) -> NewTopic {
     }
 }
 
+fn admin(topics: &[&str], brokers: u32) -> Admin {
+    let topics = topics.iter().copied().map(topic).collect();
+    let brokers = address::bootstrap((1..=brokers).map(NodeId));
+    Admin::new(topics, brokers, Random::new(1, "admin"))
+}
+
 /// The next request's destination, connection and id, and the topics that it creates.
 fn requested(admin: &mut Admin) -> (NodeId, ConnectionId, RequestId, Vec<String>) {
     let mut output = admin.poll();
@@ -47,11 +53,7 @@ fn requested(admin: &mut Admin) -> (NodeId, ConnectionId, RequestId, Vec<String>
 fn topics_wait_for_all_brokers_but_not_for_ever() {
     // The number of unfenced brokers, out of two, at each half second. Only the last count should trigger the creation.
     for counts in [&[2][..], &[0, 0, 0, 1, 2], &[0, 1, 1, 1]] {
-        let mut admin = Admin::new(
-            vec![topic("a")],
-            address::bootstrap([NodeId(1), NodeId(2)]),
-            Random::new(1, "admin"),
-        );
+        let mut admin = admin(&["a"], 2);
         for (step, count) in (0..).zip(counts) {
             assert!(admin.poll().is_none(), "{counts:?}");
             admin.on_brokers(at(START + STRAGGLER_WAIT / 2 * step), *count);
@@ -62,24 +64,17 @@ fn topics_wait_for_all_brokers_but_not_for_ever() {
 
 #[test]
 fn it_asks_until_all_topics_are_there() {
-    let mut admin = Admin::new(
-        vec![topic("a"), topic("b")],
-        address::bootstrap([NodeId(1), NodeId(2)]),
-        Random::new(1, "admin"),
-    );
+    let mut admin = admin(&["a", "b"], 2);
     admin.cluster = ClusterState::Ready;
     assert!(admin.deadline() <= Some(START));
     admin.handle(at(START), Input::Wake);
     let (to, connection, id, topics) = requested(&mut admin);
     assert_eq!((to, topics), (NodeId(1), vec!["a".to_owned(), "b".to_owned()]));
-    let responses = [
+    let topics = vec![
         ("a".into(), ErrorCode::None, Some(TopicId(100))),
         ("b".into(), ErrorCode::InvalidReplicationFactor, None),
     ];
-    let body = CreateTopicsResponse {
-        topics: responses.to_vec(),
-    }
-    .into();
+    let body = CreateTopicsResponse { topics }.into();
     admin.handle(at(START), Input::Response { connection, id, body });
     assert_eq!(admin.deadline(), Some(START + BACKOFF));
 
@@ -90,11 +85,8 @@ fn it_asks_until_all_topics_are_there() {
     admin.handle(at(START + BACKOFF), Input::Closed { connection, reason });
     admin.handle(at(START + BACKOFF * 2), Input::Wake);
     let (_, connection, id, _) = requested(&mut admin);
-    let responses = [("b".into(), ErrorCode::TopicAlreadyExists, None)];
-    let body = CreateTopicsResponse {
-        topics: responses.to_vec(),
-    }
-    .into();
+    let topics = vec![("b".into(), ErrorCode::TopicAlreadyExists, None)];
+    let body = CreateTopicsResponse { topics }.into();
     admin.handle(at(START + BACKOFF * 2), Input::Response { connection, id, body });
     assert!(admin.is_done());
     assert_eq!(admin.deadline(), None);
@@ -102,11 +94,7 @@ fn it_asks_until_all_topics_are_there() {
 
 #[test]
 fn orders_are_done_one_after_the_other() {
-    let mut admin = Admin::new(
-        vec![topic("a")],
-        address::bootstrap([NodeId(1)]),
-        Random::new(1, "admin"),
-    );
+    let mut admin = admin(&["a"], 1);
     admin.missing.clear();
     admin.create_partitions(at(START), "a".into(), 3);
     admin.delete_records(at(START), vec![(TopicPartition::new(TopicId(100), 0), None)]);
@@ -175,8 +163,7 @@ fn next_request(admin: &mut Admin, now: &mut Instant) -> Option<(String, Input)>
 /// `queue` sets something and then removes it. Checks that it is removed again if the first attempt to set it succeeds
 /// late.
 fn assert_removed_again(queue: fn(&mut Admin)) {
-    let brokers = address::bootstrap([NodeId(1), NodeId(2), NodeId(3)]);
-    let mut admin = Admin::new(vec![topic("a")], brokers, Random::new(1, "admin"));
+    let mut admin = admin(&["a"], 3);
     admin.missing.clear();
     let mut now = START;
     queue(&mut admin);

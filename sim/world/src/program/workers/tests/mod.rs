@@ -91,6 +91,11 @@ fn ends(history: &[Entry]) -> Vec<(SimTime, &Processing, ProcessOutcome)> {
         .collect()
 }
 
+/// The distinct values of a property of the finished attempts.
+fn distinct<T: Ord>(history: &[Entry], property: impl Fn(&Processing) -> T) -> SortedSet<T> {
+    SortedSet::from_iter(ends(history).iter().map(|(_, processing, _)| property(processing)))
+}
+
 const RETRY: &str = "program = \"retry-topic\"\nattempts = 3\nbackoff = \"2s\"\nretry_topic = \"retry\"\n\
     dead_letter_topic = \"dead\"\n";
 
@@ -331,14 +336,8 @@ fn calls_of_a_service_fail_and_take_effect_as_it_says() {
         .iter()
         .filter(|(_, _, outcome)| *outcome == ProcessOutcome::Skipped)
         .count();
-    assert_eq!(
-        skipped,
-        calls
-            .iter()
-            .filter(|((_, ok, _), _)| !ok)
-            .map(|(_, count)| count)
-            .sum::<usize>()
-    );
+    let failed = calls.iter().filter(|((_, ok, _), _)| !ok);
+    assert_eq!(skipped, failed.map(|(_, count)| count).sum::<usize>());
 }
 
 /// The number of processing attempts that ended between the seconds `from` and `to`.
@@ -369,7 +368,7 @@ fn faults_on_programs_slow_them_and_hold_them_still() {
         assert!((min..=max).contains(&during), "{line}: {during}");
         assert!(ended_between(&history, 5, 10) > 70, "{line}");
         let all = sent(&history).filter(|sent| !sent.is_probe).count();
-        let done: SortedSet<_> = ends(&history).iter().map(|(_, processing, _)| processing.uid).collect();
+        let done = distinct(&history, |processing| processing.uid);
         assert!(done.len() >= all, "{line}: it catches up, {} of {all}", done.len());
     }
 }
@@ -396,16 +395,8 @@ fn more_partitions_are_read_too() {
     for protocol in ["classic", "consumer"] {
         let config = format!("{{ \"group.protocol\" = \"{protocol}\", \"metadata.max.age.ms\" = 1000 }}");
         let history = history(&format!("consumer = {config}\n{fault}"));
-        let ends = ends(&history);
-        let partitions: SortedSet<i32> = ends
-            .iter()
-            .map(|(_, processing, _)| processing.partition.partition.0)
-            .collect();
-        assert_eq!(
-            partitions.into_iter().collect::<Vec<_>>(),
-            [0, 1, 2, 3, 4, 5],
-            "{protocol}"
-        );
+        let partitions = distinct(&history, |processing| processing.partition.partition.0);
+        assert_eq!(Vec::from_iter(partitions), [0, 1, 2, 3, 4, 5], "{protocol}");
     }
 }
 
@@ -420,11 +411,7 @@ fn a_topic_that_is_made_anew_is_read_too() {
             _ => None,
         };
         let acked: SortedSet<_> = history.iter().filter_map(acked).collect();
-        let ends = ends(&history);
-        let processed: SortedSet<_> = ends
-            .iter()
-            .map(|(_, processing, _)| processing.partition.topic)
-            .collect();
+        let processed = distinct(&history, |processing| processing.partition.topic);
         assert_eq!(processed.len(), 2, "{protocol}");
         assert!(processed.is_subset(&acked), "{protocol}");
     }
@@ -436,11 +423,7 @@ fn a_pattern_stands_for_the_topics_that_match() {
         let processed = |subscription: &str| {
             let lines = format!("{subscription}\nconsumer = {{ \"group.protocol\" = \"{protocol}\" }}\n");
             let history = record_trial_with(&lines).history;
-            let uids: SortedSet<_> = ends(&history)
-                .iter()
-                .filter_map(|(_, processing, _)| processing.uid)
-                .collect();
-            uids.len()
+            distinct(&history, |processing| processing.uid).iter().flatten().count()
         };
         let by_name = processed("topics = [\"orders\"]");
         assert!(by_name > 300, "{by_name}");
