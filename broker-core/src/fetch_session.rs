@@ -171,24 +171,18 @@ mod tests {
     use alloc::vec;
 
     use super::*;
+    use crate::fixtures;
     use crate::protocol::FetchPartitionResponse;
-    use crate::types::{Offset, PartitionIndex, TopicId};
+    use crate::types::{Offset, TopicId};
 
     fn id(partition: i32) -> TopicPartition {
-        TopicPartition {
-            topic: TopicId(7),
-            partition: PartitionIndex(partition),
-        }
+        TopicPartition::new(TopicId(7), partition)
     }
 
     fn fetch(partition: i32, offset: i64) -> FetchPartition {
         FetchPartition {
-            partition: id(partition),
-            current_leader_epoch: None,
-            fetch_offset: Offset(offset),
-            last_fetched_epoch: None,
             log_start_offset: Offset(-1),
-            max_bytes: 1,
+            ..fixtures::fetch_partition(id(partition), Offset(offset), 1)
         }
     }
 

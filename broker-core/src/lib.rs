@@ -27,6 +27,8 @@ mod coordinator;
 pub mod digest;
 pub mod disk;
 mod fetch_session;
+#[cfg(test)]
+mod fixtures;
 pub mod group;
 mod idle;
 pub mod log;

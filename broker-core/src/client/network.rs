@@ -470,8 +470,9 @@ pub(super) enum Reply {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fixtures;
     use crate::machine::{ConnectionId, Input, Now, Outbox, Output, Peers};
-    use crate::protocol::{Acks, ApiVersionsResponse, MetadataRequest, ProduceRequest};
+    use crate::protocol::{Acks, ApiVersionsResponse};
     use crate::random::Random;
     use crate::types::{Endpoint, Listener};
 
@@ -541,11 +542,7 @@ mod tests {
 
         /// Sends a request; returns its id.
         fn send(&mut self, node: u32, purpose: u32) -> RequestId {
-            let body = MetadataRequest {
-                topics: None,
-                allow_auto_topic_creation: false,
-            }
-            .into();
+            let body = fixtures::metadata(None).into();
             self.with(|network, cx| network.request(cx, (NodeId(node), Channel::Client), body, purpose));
             match &self.outputs()[..] {
                 [Output::Request { id, .. }] => *id,
@@ -592,10 +589,7 @@ mod tests {
         let first = bench.send(1, 7);
         bench.send(1, 8);
         assert!(!bench.ready(1), "two may be unanswered");
-        let body = MetadataRequest {
-            topics: None,
-            allow_auto_topic_creation: false,
-        };
+        let body = fixtures::metadata(None);
         let response = Request::from(body).error_response(ErrorCode::None);
         let on_response = bench.network.on_response(START, PEER, first, response);
         assert_eq!(on_response.map(|(purpose, _)| purpose), Some(7));
@@ -693,12 +687,7 @@ mod tests {
         bench.ready(1);
         bench.set_up();
         let unanswered = |bench: &mut Bench, purpose| {
-            let body = ProduceRequest {
-                acks: Acks::None,
-                timeout: seconds(30),
-                partitions: Vec::new(),
-                transaction: None,
-            };
+            let body = fixtures::produce(Acks::None, seconds(30), Vec::new());
             bench.with(|network, cx| network.request(cx, PEER, body.into(), purpose));
             match &bench.outputs()[..] {
                 [Output::Request { id, .. }] => *id,
@@ -725,11 +714,7 @@ mod tests {
         bench.ready(1);
         bench.set_up();
         let id = bench.send(1, 7);
-        let response = Request::from(MetadataRequest {
-            topics: None,
-            allow_auto_topic_creation: false,
-        })
-        .error_response(ErrorCode::None);
+        let response = Request::from(fixtures::metadata(None)).error_response(ErrorCode::None);
         let on_response = bench.network.on_response(START + seconds(1), PEER, id, response);
         assert_eq!(on_response.map(|(purpose, _)| purpose), Some(7));
         assert_eq!(bench.network.deadline(), Some(START + seconds(540)));

@@ -134,11 +134,6 @@ impl BrokerConfigs {
         };
     }
 
-    /// The brokers that have configs of their own.
-    pub fn brokers(&self) -> impl Iterator<Item = NodeId> {
-        self.0.keys().copied().flatten()
-    }
-
     /// A copy with only the cluster default and the configs of `broker`.
     pub fn seen_by(&self, broker: NodeId) -> BrokerConfigs {
         let mut seen = self.clone();

@@ -12,7 +12,6 @@ pub struct Ratio(u32);
 
 impl Ratio {
     pub const HALF: Ratio = Ratio(SCALE / 2);
-    pub const ONE: Ratio = Ratio(SCALE);
 
     /// The ratio `part / total`. `total` must be positive, and at least `part`.
     pub fn of(part: u64, total: u64) -> Ratio {

@@ -96,10 +96,6 @@ impl EpochCache {
             self.entries[0].start_offset = start_offset;
         }
     }
-
-    pub fn clear(&mut self) {
-        self.entries.clear();
-    }
 }
 
 #[cfg(test)]

@@ -356,10 +356,6 @@ impl Log {
         }
     }
 
-    pub fn partition(&self) -> TopicPartition {
-        self.partition
-    }
-
     #[inline]
     pub fn log_start_offset(&self) -> Offset {
         self.start

@@ -472,7 +472,7 @@ impl Peers {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::MetadataRequest;
+    use crate::fixtures;
 
     const PEER: NodeId = NodeId(2);
     const NOW: Instant = Instant(1_000_000_000);
@@ -480,15 +480,7 @@ mod tests {
     fn send(out: &mut Outbox, channel: Channel, now: Instant) {
         let mut rng = Random::new(1, "outbox");
         let mut cx = Context::new(Now::at(now), &mut rng, out);
-        cx.request(
-            channel,
-            PEER,
-            MetadataRequest {
-                topics: None,
-                allow_auto_topic_creation: false,
-            }
-            .into(),
-        );
+        cx.request(channel, PEER, fixtures::metadata(None).into());
     }
 
     /// Sends a request to [`PEER`], and returns the connections that this opened and the one that was used.

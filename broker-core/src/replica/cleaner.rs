@@ -139,19 +139,16 @@ mod tests {
     use super::*;
     use crate::config::{CleanupPolicy, Quirks, Ratio, TopicConfig};
     use crate::disk::{DiskOp, DiskReply, FileName};
+    use crate::fixtures;
     use crate::log::{AppendOrigin, Writer};
-    use crate::machine::{ConnectionId, Now, Outbox, Output, ReplyTo, RequestId};
+    use crate::machine::{Now, Outbox, Output, RequestId};
     use crate::protocol::{
-        BatchBuilder, EndTxnMarker, FetchMetadata, FetchPartition, FetchPartitionResponse, FetchRequest,
-        IsolationLevel, Response,
+        BatchBuilder, EndTxnMarker, FetchMetadata, FetchPartitionResponse, FetchRequest, IsolationLevel, Response,
     };
     use crate::random::Random;
-    use crate::replica::PartitionState;
     use crate::sorted::SortedMap;
     use crate::trace::{Event, ReplicaRole};
-    use crate::types::{
-        LeaderEpoch, NodeId, Offset, PartitionEpoch, ProducerEpoch, ProducerId, Sequence, Timestamp, TopicId,
-    };
+    use crate::types::{LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, TopicId};
 
     /// A broker that leads three compacted partitions, and its disk.
     struct Bench {
@@ -203,13 +200,7 @@ mod tests {
                 ..TopicConfig::default()
             };
             for partition in 0..3 {
-                let state = PartitionState {
-                    replicas: [id].into(),
-                    isr: [id].into(),
-                    leader: Some(id),
-                    leader_epoch: LeaderEpoch(0),
-                    partition_epoch: PartitionEpoch(0),
-                };
+                let state = fixtures::partition_state(Some(id), [id].into(), [id].into());
                 bench.with(|replicas, ctx| replicas.apply(ctx, tp(partition), &config, state));
             }
             bench
@@ -308,28 +299,14 @@ mod tests {
             bench.write(0, &marker.batch(producer, epoch, Timestamp(1)), Writer::Coordinator);
         }
         let request = FetchRequest {
-            replica: None,
             isolation: IsolationLevel::ReadCommitted,
-            max_wait_ms: 0,
-            min_bytes: 1,
-            max_bytes: 1 << 20,
-            metadata: FetchMetadata::INITIAL,
-            partitions: Vec::from([FetchPartition {
-                partition: tp(0),
-                current_leader_epoch: None,
-                fetch_offset: Offset(0),
-                last_fetched_epoch: None,
-                log_start_offset: Offset(0),
-                max_bytes: 1 << 20,
-            }]),
-            forgotten: [].into(),
-            rack: None,
+            ..fixtures::consumer_fetch(
+                FetchMetadata::INITIAL,
+                0,
+                Vec::from([fixtures::fetch_partition(tp(0), Offset(0), 1 << 20)]),
+            )
         };
-        let reply_to = ReplyTo {
-            node: NodeId(9),
-            connection: ConnectionId::Inbound(1),
-            id: RequestId(1),
-        };
+        let reply_to = fixtures::reply_to(NodeId(9), 1, RequestId(1));
         // The passes remove the aborted record, set the delete horizon of its marker, and remove the marker.
         for has_marker in [true, true, false] {
             bench.append(0, 200);

@@ -713,7 +713,8 @@ fn refuse(ctx: &mut Context<'_>, reply_to: ReplyTo, error: ErrorCode) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::{ConnectionId, RequestId};
+    use crate::fixtures;
+    use crate::machine::RequestId;
     use crate::protocol::BatchBuilder;
     use crate::types::{NodeId, Timestamp, TopicId};
 
@@ -728,11 +729,7 @@ mod tests {
         };
         for (max_total, limits, left) in [(4, 2, [2, 2]), (3, 2, [2, 1]), (4, 0, [1, 0])] {
             let mut pending = PendingFetch {
-                reply_to: ReplyTo {
-                    node: NodeId(9),
-                    connection: ConnectionId::Inbound(1),
-                    id: RequestId(1),
-                },
+                reply_to: fixtures::reply_to(NodeId(9), 1, RequestId(1)),
                 response: FetchResponse {
                     throttle_time_ms: 0,
                     error: ErrorCode::None,

@@ -326,6 +326,7 @@ mod tests {
     use alloc::vec;
 
     use super::*;
+    use crate::fixtures;
     use crate::protocol::Codecs;
     use crate::types::PartitionEpoch;
 
@@ -339,11 +340,13 @@ mod tests {
 
     fn leader(isr: &[u32], epoch_start: i64) -> Leader {
         let state = PartitionState {
-            replicas: vec![LEADER, FOLLOWER],
-            isr: isr.iter().map(|id| NodeId(*id)).collect(),
-            leader: Some(LEADER),
             leader_epoch: LeaderEpoch(1),
             partition_epoch: PartitionEpoch(1),
+            ..fixtures::partition_state(
+                Some(LEADER),
+                vec![LEADER, FOLLOWER],
+                isr.iter().map(|id| NodeId(*id)).collect(),
+            )
         };
         Leader::new(LEADER, &state, Offset(epoch_start), at(0), Quirks::NONE)
     }

@@ -255,7 +255,7 @@ impl TopicPartition {
         topic: TopicId::CLUSTER_METADATA,
         partition: PartitionIndex(0),
     };
-    pub fn new(topic: TopicId, partition: i32) -> TopicPartition {
+    pub const fn new(topic: TopicId, partition: i32) -> TopicPartition {
         TopicPartition {
             topic,
             partition: PartitionIndex(partition),

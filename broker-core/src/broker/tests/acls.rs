@@ -4,7 +4,8 @@ use alloc::format;
 use alloc::string::String;
 
 use super::*;
-use crate::config::{IsolationLevel, KafkaVersion, TopicConfig};
+use crate::config::{KafkaVersion, TopicConfig};
+use crate::fixtures;
 use crate::protocol::arbitrary::Arbitrary;
 use crate::protocol::*;
 use crate::types::TopicId;
@@ -63,10 +64,7 @@ fn cluster() -> (Cluster, [TopicId; 2]) {
 
 fn create(names: &[&str]) -> CreateTopicsRequest {
     let new = |name: &&str| NewTopic::new((*name).into(), 1, 1, TopicConfig::default());
-    CreateTopicsRequest {
-        topics: names.iter().map(new).collect(),
-        validate_only: false,
-    }
+    fixtures::create_topics(names.iter().map(new).collect())
 }
 
 fn acl(user: &str, operation: Operation, resource_type: ResourceType, name: &str) -> Acl {
@@ -210,26 +208,13 @@ fn a_fetch_session_loses_and_regains_a_topic_with_its_acl() {
     let orders = acl("ann", Operation::Read, ResourceType::Topic, "orders");
     cluster.grant(&orders);
     cluster.grant(&acl("ann", Operation::Read, ResourceType::Topic, "payments"));
-    let mut partitions = Vec::from(topics.map(|topic| FetchPartition {
-        partition: TopicPartition::new(topic, 0),
-        current_leader_epoch: None,
-        fetch_offset: Offset::ZERO,
-        last_fetched_epoch: None,
-        log_start_offset: Offset::ZERO,
-        max_bytes: 1_000,
-    }));
+    let mut partitions =
+        Vec::from(topics.map(|topic| fixtures::fetch_partition(TopicPartition::new(topic, 0), Offset::ZERO, 1_000)));
     let mut metadata = FetchMetadata::INITIAL;
     let mut fetch = |cluster: &mut Cluster| -> Vec<(TopicId, ErrorCode)> {
         let request = FetchRequest {
-            replica: None,
-            metadata,
-            max_wait_ms: 500,
-            min_bytes: 1,
             max_bytes: 1_000,
-            isolation: IsolationLevel::ReadUncommitted,
-            partitions: core::mem::take(&mut partitions),
-            forgotten: Box::default(),
-            rack: None,
+            ..fixtures::consumer_fetch(metadata, 500, core::mem::take(&mut partitions))
         };
         let sent = cluster.now;
         let response: FetchResponse = cluster.request_as_ann(BROKER, request).unwrap().try_into().unwrap();

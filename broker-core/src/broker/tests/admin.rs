@@ -2,9 +2,10 @@
 
 use super::*;
 use crate::config::{ConfigChange, Limit, TopicConfig, TopicSettings};
+use crate::fixtures;
 use crate::protocol::{
     ConfigResource, CreatePartitionsRequest, CreateTopicsRequest, DescribeConfigsRequest, ElectLeadersRequest,
-    IncrementalAlterConfigsRequest, MetadataRequest, MetadataTopic, NewTopic,
+    ElectLeadersResponse, IncrementalAlterConfigsRequest, MetadataRequest, MetadataResponse, MetadataTopic, NewTopic,
 };
 
 fn started(config: BrokerConfig) -> Cluster {
@@ -42,13 +43,11 @@ fn metadata(names: &[&str], allow_auto_topic_creation: bool) -> MetadataRequest 
 }
 
 fn setting(topic: &str, key: &str, value: &str) -> IncrementalAlterConfigsRequest {
-    IncrementalAlterConfigsRequest {
-        resource: ConfigResource::Topic,
-        topic: topic.into(),
-        replaces_all: false,
-        changes: [(key.into(), ConfigChange::Set(value.into()))].into(),
-        validate_only: false,
-    }
+    fixtures::alter_configs(
+        ConfigResource::Topic,
+        topic.into(),
+        [(key.into(), ConfigChange::Set(value.into()))].into(),
+    )
 }
 
 impl Cluster {
@@ -72,10 +71,8 @@ impl Cluster {
     }
 
     fn topic(&mut self, name: &str) -> MetadataTopic {
-        match self.request(2, metadata(&[name], false)) {
-            Response::Metadata(mut body) => body.topics.remove(0),
-            other => panic!("{other:?}"),
-        }
+        let mut body = MetadataResponse::try_from(self.request(2, metadata(&[name], false))).unwrap();
+        body.topics.remove(0)
     }
 
     fn replicas(&mut self, name: &str) -> Vec<Vec<NodeId>> {
@@ -108,9 +105,8 @@ impl Cluster {
 
     fn elect(&mut self, is_unclean: bool, partition: Option<TopicPartition>) -> Vec<ErrorCode> {
         let partitions = partition.map(|partition| [partition].into());
-        let Response::ElectLeaders(body) = self.request(1, ElectLeadersRequest { is_unclean, partitions }) else {
-            panic!("another response")
-        };
+        let body =
+            ElectLeadersResponse::try_from(self.request(1, ElectLeadersRequest { is_unclean, partitions })).unwrap();
         self.pass(SECOND);
         body.partitions.into_iter().map(|(_, error)| error).collect()
     }
@@ -125,9 +121,8 @@ fn metadata_creates_a_topic_only_if_client_and_broker_allow_it() {
             default_replication_factor: 2,
             ..BrokerConfig::default()
         });
-        let Response::Metadata(first) = cluster.request(3, metadata(&["new", "new", "not legal"], is_allowed)) else {
-            panic!("another response")
-        };
+        let first =
+            MetadataResponse::try_from(cluster.request(3, metadata(&["new", "new", "not legal"], is_allowed))).unwrap();
         assert_eq!(first.topics[0].error, ErrorCode::UnknownTopicOrPartition);
         cluster.pass(SECOND);
         let counts: Vec<usize> = cluster.replicas("new").iter().map(Vec::len).collect();
@@ -159,10 +154,8 @@ fn validate_only_checks_a_request_and_changes_nothing() {
     );
     for (count, error) in [(3, ErrorCode::None), (1, ErrorCode::InvalidPartitions)] {
         let request = CreatePartitionsRequest {
-            topic: "orders".into(),
-            count,
-            assignments: Vec::new(),
             validate_only: true,
+            ..fixtures::create_partitions("orders".into(), count)
         };
         assert_eq!(cluster.outcome(2, request), error);
     }
@@ -199,10 +192,8 @@ fn manual_assignments_are_followed_or_refused() {
     ];
     for (assignments, error) in added {
         let request = CreatePartitionsRequest {
-            topic: "orders".into(),
-            count: 3,
             assignments: nodes(assignments),
-            validate_only: false,
+            ..fixtures::create_partitions("orders".into(), 3)
         };
         assert_eq!(cluster.outcome(2, request), error, "{assignments:?}");
     }

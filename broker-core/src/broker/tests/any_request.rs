@@ -4,8 +4,9 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::fixtures;
 use crate::protocol::arbitrary::Arbitrary;
-use crate::protocol::{CreateTopicsRequest, MetadataRequest, NewTopic};
+use crate::protocol::{MetadataResponse, NewTopic};
 use crate::types::TopicId;
 
 const DEDICATED: [Roles; 3] = [Roles::Controller, Roles::Broker, Roles::Broker];
@@ -73,32 +74,11 @@ fn cluster(roles: [Roles; 3], seed: u64) -> (Cluster, Vec<TopicId>) {
     };
     let mut cluster = Cluster::of(roles, config, Quirks::default(), seed);
     cluster.pass(5 * SECOND);
-    let topic = NewTopic {
-        name: TopicName::from("orders"),
-        partitions: 2,
-        replication_factor: 2,
-        config: crate::config::TopicConfig::default(),
-        assignments: Vec::new(),
-        overrides: Vec::new(),
-    };
+    let topic = NewTopic::new(TopicName::from("orders"), 2, 2, crate::config::TopicConfig::default());
     let topics = [topic].into();
-    cluster.request(
-        2,
-        CreateTopicsRequest {
-            topics,
-            validate_only: false,
-        },
-    );
+    cluster.request(2, fixtures::create_topics(topics));
     cluster.find(2, "workers", None);
-    let Response::Metadata(known) = cluster.request(
-        2,
-        MetadataRequest {
-            topics: None,
-            allow_auto_topic_creation: false,
-        },
-    ) else {
-        panic!("another answer")
-    };
+    let known = MetadataResponse::try_from(cluster.request(2, fixtures::metadata(None))).unwrap();
     let ids: Vec<TopicId> = known.topics.iter().filter_map(|topic| topic.id).collect();
     assert_eq!(ids.len(), 2, "orders and the offsets topic");
     (cluster, ids)
@@ -130,11 +110,11 @@ fn play(roles: [Roles; 3], seed: u64, senders: Senders, actions: Vec<Action>) ->
                 } else {
                     // The response goes to a node that never sent this request.
                     cluster.requests += 1;
-                    let reply_to = ReplyTo {
-                        node: NodeId(from.min(3)),
-                        connection: ConnectionId::Inbound(1_000 + cluster.requests),
-                        id: RequestId(1_000_000 + cluster.requests),
-                    };
+                    let reply_to = fixtures::reply_to(
+                        NodeId(from.min(3)),
+                        1_000 + cluster.requests,
+                        RequestId(1_000_000 + cluster.requests),
+                    );
                     let listener = match body.api_key().is_served_by(Listener::Controller) {
                         true => Listener::Controller,
                         false => Listener::Broker,

@@ -6,7 +6,8 @@ use super::members::{Member, with_coordinator};
 use super::*;
 use crate::protocol::consumer_protocol::Subscription;
 use crate::protocol::{
-    DeleteGroupsRequest, DescribeGroupsRequest, GroupDescription, ListGroupsRequest, MemberDetails, OffsetDeleteRequest,
+    DeleteGroupsRequest, DescribeGroupsRequest, DescribeGroupsResponse, GroupDescription, ListGroupsRequest,
+    MemberDetails, OffsetDeleteRequest,
 };
 
 const GROUP: &str = "workers";
@@ -24,10 +25,9 @@ fn offset_deletion(partition: TopicPartition) -> OffsetDeleteRequest {
 
 impl Cluster {
     fn group(&mut self, at: u32, group: &str) -> Result<GroupDescription, ErrorCode> {
-        match self.request(at, DescribeGroupsRequest { group: group.into() }) {
-            Response::DescribeGroups(body) => body.group.map(|group| *group),
-            other => panic!("{other:?}"),
-        }
+        let body =
+            DescribeGroupsResponse::try_from(self.request(at, DescribeGroupsRequest { group: group.into() })).unwrap();
+        body.group.map(|group| *group)
     }
 
     fn list(&mut self, at: u32) -> Result<Vec<(String, &'static str)>, ErrorCode> {

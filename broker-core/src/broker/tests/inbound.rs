@@ -1,9 +1,9 @@
 //! Inbound connections: one request at a time on each, and idle ones are closed.
 
 use super::*;
+use crate::fixtures;
 use crate::protocol::{
-    Acks, BatchBuilder, FetchMetadata, FetchPartition, FetchRequest, IsolationLevel, JoinGroupRequest, MetadataRequest,
-    ProduceRequest,
+    Acks, BatchBuilder, FetchMetadata, FetchPartition, JoinGroupRequest, MetadataResponse, ProduceRequest,
 };
 use crate::types::Timestamp;
 
@@ -24,15 +24,7 @@ impl Cluster {
     fn waiting_topic(&mut self) -> (TopicPartition, u32) {
         let orders = self.create_topic("orders");
         let topics = Some([TopicName::from("orders")].into());
-        let Response::Metadata(body) = self.request(
-            1,
-            MetadataRequest {
-                topics,
-                allow_auto_topic_creation: false,
-            },
-        ) else {
-            panic!("another answer")
-        };
+        let body = MetadataResponse::try_from(self.request(1, fixtures::metadata(topics))).unwrap();
         let leader = body.topics[0].partitions[0].leader.expect("it has one").0;
         self.isolate(leader);
         self.cut.retain(|(from, to)| *from != CLIENT.0 && *to != CLIENT.0);
@@ -53,23 +45,10 @@ fn what_comes_behind_a_produce_request_waits_for_its_answer() {
     let (orders, leader) = cluster.waiting_topic();
     let first = cluster.send(leader, produce(orders, Acks::All));
     let second = cluster.send(leader, produce(orders, Acks::All));
-    let third = cluster.send(
-        leader,
-        MetadataRequest {
-            topics: None,
-            allow_auto_topic_creation: false,
-        },
-    );
+    let third = cluster.send(leader, fixtures::metadata(None));
     // Other connections are not blocked.
     let other = cluster.send_over(101, leader, produce(orders, Acks::All));
-    let metadata = cluster.send_over(
-        102,
-        leader,
-        MetadataRequest {
-            topics: None,
-            allow_auto_topic_creation: false,
-        },
-    );
+    let metadata = cluster.send_over(102, leader, fixtures::metadata(None));
     cluster.pass(SECOND / 2);
     assert!(cluster.responses.remove(&metadata).is_some());
     assert!(cluster.responses.is_empty(), "{:?}", cluster.responses);
@@ -85,49 +64,28 @@ fn what_comes_behind_a_fetch_or_a_join_waits_for_its_answer() {
     let mut cluster = Cluster::new(Quirks::default());
     let orders = cluster.create_topic("orders");
     let topics = Some([TopicName::from("orders")].into());
-    let Response::Metadata(body) = cluster.request(
-        1,
-        MetadataRequest {
-            topics,
-            allow_auto_topic_creation: false,
-        },
-    ) else {
-        panic!("another answer")
-    };
+    let body = MetadataResponse::try_from(cluster.request(1, fixtures::metadata(topics))).unwrap();
     let leader = body.topics[0].partitions[0].leader.expect("it has one").0;
     let coordinator = cluster.find(1, "workers", None);
-    let empty = FetchRequest {
-        replica: None,
-        metadata: FetchMetadata::INITIAL,
-        max_wait_ms: 1_000,
-        min_bytes: 1,
-        max_bytes: 1 << 20,
-        isolation: IsolationLevel::ReadUncommitted,
-        partitions: [FetchPartition {
-            partition: orders,
-            current_leader_epoch: None,
-            fetch_offset: Offset(0),
-            last_fetched_epoch: None,
+    let empty = fixtures::consumer_fetch(
+        FetchMetadata::INITIAL,
+        1_000,
+        [FetchPartition {
             log_start_offset: Offset(-1),
-            max_bytes: 1 << 20,
+            ..fixtures::fetch_partition(orders, Offset(0), 1 << 20)
         }]
         .into(),
-        forgotten: [].into(),
-        rack: None,
-    };
+    );
     let lonely = JoinGroupRequest {
-        group: GroupId::from("workers"),
-        member: None,
         instance: Some(crate::types::GroupInstanceId::from("one")),
-        protocol_type: "consumer".into(),
-        protocols: [("range".into(), bytes::Bytes::new())].into(),
-        session_timeout: 10 * SECOND,
-        rebalance_timeout: 10 * SECOND,
+        ..fixtures::join_group(
+            GroupId::from("workers"),
+            10 * SECOND,
+            10 * SECOND,
+            [("range".into(), bytes::Bytes::new())].into(),
+        )
     };
-    let metadata = || MetadataRequest {
-        topics: None,
-        allow_auto_topic_creation: false,
-    };
+    let metadata = || fixtures::metadata(None);
     let first = [
         cluster.send_over(101, leader, empty),
         // The first member waits for others (`group.initial.rebalance.delay.ms`).
@@ -149,18 +107,9 @@ fn a_controller_decides_one_request_of_a_connection_after_another() {
     let roles = [Roles::Controller, Roles::Broker, Roles::Broker];
     let mut cluster = Cluster::of(roles, BrokerConfig::default(), Quirks::default(), 1);
     cluster.pass(5 * SECOND);
-    let topic = |name: &str| crate::protocol::NewTopic {
-        name: TopicName::from(name),
-        partitions: 1,
-        replication_factor: 2,
-        config: crate::config::TopicConfig::default(),
-        assignments: Vec::new(),
-        overrides: Vec::new(),
-    };
-    let create = |name| crate::protocol::CreateTopicsRequest {
-        topics: [topic(name)].into(),
-        validate_only: false,
-    };
+    let topic =
+        |name: &str| crate::protocol::NewTopic::new(TopicName::from(name), 1, 2, crate::config::TopicConfig::default());
+    let create = |name| fixtures::create_topics([topic(name)].into());
     let same = [create("orders"), create("orders")].map(|body| cluster.send(1, body));
     let responses = same.map(|id| match cluster.wait(id, SECOND) {
         Some(Response::CreateTopics(body)) => body.topics[0].1,
@@ -219,23 +168,9 @@ fn what_comes_over_a_connection_that_was_closed_is_not_read() {
     let (orders, leader) = cluster.waiting_topic();
     let follower = BROKERS.into_iter().find(|id| *id != leader).expect("there are three");
     cluster.send_over(104, follower, produce(orders, Acks::None));
-    let behind = cluster.send_over(
-        104,
-        follower,
-        MetadataRequest {
-            topics: None,
-            allow_auto_topic_creation: false,
-        },
-    );
+    let behind = cluster.send_over(104, follower, fixtures::metadata(None));
     assert!(cluster.wait(behind, SECOND).is_none());
-    let next = cluster.send_over(
-        104,
-        follower,
-        MetadataRequest {
-            topics: None,
-            allow_auto_topic_creation: false,
-        },
-    );
+    let next = cluster.send_over(104, follower, fixtures::metadata(None));
     assert!(cluster.wait(next, SECOND).is_some(), "that is another connection");
 }
 
@@ -260,14 +195,7 @@ fn a_connection_without_use_is_closed() {
     };
     let mut cluster = Cluster::with(config, Quirks::default(), 1);
     let metadata = |cluster: &mut Cluster, connection| {
-        let id = cluster.send_over(
-            connection,
-            1,
-            MetadataRequest {
-                topics: None,
-                allow_auto_topic_creation: false,
-            },
-        );
+        let id = cluster.send_over(connection, 1, fixtures::metadata(None));
         assert!(cluster.wait(id, SECOND).is_some());
     };
     let closed = |cluster: &Cluster, connection| cluster.hung_up.contains(&(1, ConnectionId::Inbound(connection)));

@@ -1,10 +1,11 @@
 //! Members of both protocols, through a failover of their coordinator.
 
 use super::*;
-use crate::protocol::consumer_protocol::{Assignment, Subscription};
+use crate::fixtures;
+use crate::protocol::consumer_protocol::Assignment;
 use crate::protocol::{
-    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, HeartbeatRequest, JoinGroupRequest,
-    JoinGroupResponse, SyncGroupRequest, SyncGroupResponse,
+    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, HeartbeatResponse, JoinGroupRequest,
+    JoinGroupResponse, SyncGroupResponse,
 };
 use crate::types::{AssignorName, MemberId, PartitionIndex};
 
@@ -28,32 +29,22 @@ impl Member {
 
 impl Cluster {
     fn commit_as(&mut self, to: u32, member: &Member, partition: TopicPartition, offset: i64) -> ErrorCode {
-        match self.request(to, member.commit(partition, offset)) {
-            Response::OffsetCommit(body) => body.partitions[0].1,
-            other => panic!("{other:?}"),
-        }
+        let body = OffsetCommitResponse::try_from(self.request(to, member.commit(partition, offset))).unwrap();
+        body.partitions[0].1
     }
 
     pub(super) fn join(&mut self, to: u32, member: Option<MemberId>) -> JoinGroupResponse {
-        let subscription = Subscription {
-            topics: [TopicName::from("orders")].into(),
-            user_data: None,
-            owned: Vec::new(),
-            generation: GroupEpoch::NONE,
-        };
+        let subscription = fixtures::subscription([TopicName::from("orders")].into());
         let request = JoinGroupRequest {
-            group: GroupId::from(GROUP),
-            session_timeout: SESSION,
-            rebalance_timeout: SESSION,
             member,
-            instance: None,
-            protocol_type: "consumer".into(),
-            protocols: [(AssignorName::from("range"), subscription.encode())].into(),
+            ..fixtures::join_group(
+                GroupId::from(GROUP),
+                SESSION,
+                SESSION,
+                [(AssignorName::from("range"), subscription.encode())].into(),
+            )
         };
-        match self.request(to, request) {
-            Response::JoinGroup(body) => body,
-            other => panic!("{other:?}"),
-        }
+        JoinGroupResponse::try_from(self.request(to, request)).unwrap()
     }
 
     /// Joins the classic group as its only member, and assigns itself all partitions.
@@ -67,14 +58,12 @@ impl Cluster {
         let assignment = Assignment {
             partitions: [(TopicName::from("orders"), [PartitionIndex(0)].into())].into(),
         };
-        let request = SyncGroupRequest {
-            group: GroupId::from(GROUP),
-            generation: joined.generation,
-            member: id.clone(),
-            instance: None,
-            protocol: None,
-            assignments: [(id.clone(), assignment.encode())].into(),
-        };
+        let request = fixtures::sync_group(
+            GroupId::from(GROUP),
+            joined.generation,
+            id.clone(),
+            [(id.clone(), assignment.encode())].into(),
+        );
         let Response::SyncGroup(SyncGroupResponse { error, .. }) = self.request(to, request) else {
             panic!("another answer")
         };
@@ -84,16 +73,9 @@ impl Cluster {
     }
 
     pub(super) fn heartbeat(&mut self, to: u32, member: &Member) -> ErrorCode {
-        let request = HeartbeatRequest {
-            group: GroupId::from(GROUP),
-            generation: member.epoch,
-            member: member.id.clone(),
-            instance: None,
-        };
-        match self.request(to, request) {
-            Response::Heartbeat(body) => body.error,
-            other => panic!("{other:?}"),
-        }
+        let request = fixtures::heartbeat(GroupId::from(GROUP), member.epoch, member.id.clone(), None);
+        let body = HeartbeatResponse::try_from(self.request(to, request)).unwrap();
+        body.error
     }
 
     /// Sends a consumer protocol heartbeat that reports the partitions in `owned`.
@@ -105,20 +87,12 @@ impl Cluster {
     ) -> ConsumerGroupHeartbeatResponse {
         let joins = member.epoch == GroupEpoch::ZERO;
         let request = ConsumerGroupHeartbeatRequest {
-            group: GroupId::from(GROUP),
-            member: member.id.clone(),
-            member_epoch: member.epoch,
-            instance: None,
             rebalance_timeout: joins.then_some(SESSION),
             subscribed_topics: joins.then(|| [TopicName::from("orders")].into()),
-            subscribed_topic_regex: None,
-            server_assignor: None,
             owned: Some(owned.to_vec()),
+            ..fixtures::consumer_heartbeat(GroupId::from(GROUP), member.id.clone(), member.epoch)
         };
-        match self.request(to, request) {
-            Response::ConsumerGroupHeartbeat(body) => body,
-            other => panic!("{other:?}"),
-        }
+        ConsumerGroupHeartbeatResponse::try_from(self.request(to, request)).unwrap()
     }
 
     /// Kills the coordinator, and returns its successor once that has loaded.

@@ -31,12 +31,13 @@ use crate::authorizer::Authorizer;
 use crate::broker::Server;
 use crate::config::{BrokerConfig, Quirks};
 use crate::disk::{DiskError, DiskOp, DiskReply, FileName, OpId};
+use crate::fixtures;
 use crate::machine::{
     CloseReason, ConnectionId, HaltReason, Input, Instant, Machine, Now, Output, Peers, ReplyTo, RequestId,
 };
 use crate::protocol::{
-    Codecs, ErrorCode, FindCoordinatorRequest, OffsetAndMetadata, OffsetCommitRequest, OffsetFetchRequest, Request,
-    Response,
+    Codecs, ErrorCode, FindCoordinatorRequest, OffsetAndMetadata, OffsetCommitRequest, OffsetCommitResponse,
+    OffsetFetchRequest, OffsetFetchResponse, Request, Response,
 };
 use crate::random::Random;
 use crate::sorted::{SortedMap, SortedSet};
@@ -447,11 +448,7 @@ impl Cluster {
     fn send_over(&mut self, connection: u64, to: u32, body: impl Into<Request>) -> RequestId {
         self.requests += 1;
         let id = RequestId(self.requests);
-        let reply_to = ReplyTo {
-            node: CLIENT,
-            connection: ConnectionId::Inbound(connection),
-            id,
-        };
+        let reply_to = fixtures::reply_to(CLIENT, connection, id);
         if !self.cut.contains(&(CLIENT.0, to)) {
             let listener = match self.roles[to as usize - 1] {
                 Roles::Controller => Listener::Controller,
@@ -509,39 +506,23 @@ impl Cluster {
     }
 
     fn commit(&mut self, to: u32, group: &str, partition: TopicPartition, offset: i64) -> ErrorCode {
-        match self.request(to, commit_of(group, partition, offset)) {
-            Response::OffsetCommit(body) => body.partitions[0].1,
-            other => panic!("{other:?}"),
-        }
+        let body = OffsetCommitResponse::try_from(self.request(to, commit_of(group, partition, offset))).unwrap();
+        body.partitions[0].1
     }
 
     /// Fetches the group's committed offset, if it has one.
     fn fetch(&mut self, from: u32, group: &str, partition: TopicPartition) -> Result<Option<i64>, ErrorCode> {
-        match self.request(from, fetch_of(group, partition)) {
-            Response::OffsetFetch(body) => position_in(&body.partitions, body.error),
-            other => panic!("{other:?}"),
-        }
+        let body = OffsetFetchResponse::try_from(self.request(from, fetch_of(group, partition))).unwrap();
+        position_in(&body.partitions, body.error)
     }
 
     /// A topic of one partition, with a replica on each node.
     fn create_topic(&mut self, name: &str) -> TopicPartition {
-        let topic = crate::protocol::NewTopic {
-            name: TopicName::from(name),
-            partitions: 1,
-            replication_factor: 3,
-            config: crate::config::TopicConfig::default(),
-            assignments: Vec::new(),
-            overrides: Vec::new(),
-        };
+        let topic = crate::protocol::NewTopic::new(TopicName::from(name), 1, 3, crate::config::TopicConfig::default());
         for _ in 0..100 {
             let topics = [topic.clone()].into();
-            if let Response::CreateTopics(body) = self.request(
-                1,
-                crate::protocol::CreateTopicsRequest {
-                    topics,
-                    validate_only: false,
-                },
-            ) && let (_, ErrorCode::None, Some(id)) = body.topics[0]
+            if let Response::CreateTopics(body) = self.request(1, fixtures::create_topics(topics))
+                && let (_, ErrorCode::None, Some(id)) = body.topics[0]
             {
                 self.pass(SECOND);
                 return TopicPartition::new(id, 0);
@@ -553,23 +534,18 @@ impl Cluster {
 }
 
 fn commit_of(group: &str, partition: TopicPartition, offset: i64) -> OffsetCommitRequest {
-    OffsetCommitRequest {
-        group: GroupId::from(group),
-        generation_id_or_member_epoch: GroupEpoch::NONE,
-        member: None,
-        instance: None,
-        partitions: [(partition, OffsetAndMetadata::at(Offset(offset)))].into(),
-        is_classic_only: false,
-    }
+    fixtures::offset_commit(
+        GroupId::from(group),
+        GroupEpoch::NONE,
+        None,
+        [(partition, OffsetAndMetadata::at(Offset(offset)))].into(),
+    )
 }
 
 fn fetch_of(group: &str, partition: TopicPartition) -> OffsetFetchRequest {
     OffsetFetchRequest {
-        group: GroupId::from(group),
-        member: None,
-        member_epoch: GroupEpoch::NONE,
-        partitions: Some([partition].into()),
         require_stable: true,
+        ..fixtures::offset_fetch(GroupId::from(group), Some([partition].into()))
     }
 }
 

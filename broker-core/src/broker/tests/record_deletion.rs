@@ -1,7 +1,10 @@
 //! DeleteRecords: which requests are allowed, and when a deletion completes.
 
 use super::*;
-use crate::protocol::{DeleteRecordsRequest, IsolationLevel, ListOffsetsRequest, MetadataRequest, OffsetSpec};
+use crate::fixtures;
+use crate::protocol::{
+    DeleteRecordsRequest, DeleteRecordsResponse, IsolationLevel, ListOffsetsRequest, ListOffsetsResponse, OffsetSpec,
+};
 use crate::types::TopicId;
 
 impl Cluster {
@@ -10,22 +13,14 @@ impl Cluster {
             partitions: [(partition, to.map(Offset))].into(),
             timeout: 2 * SECOND,
         };
-        match self.request(at, request) {
-            Response::DeleteRecords(body) => body.partitions[0].1.map(|low_watermark| low_watermark.0),
-            other => panic!("{other:?}"),
-        }
+        let body = DeleteRecordsResponse::try_from(self.request(at, request)).unwrap();
+        body.partitions[0].1.map(|low_watermark| low_watermark.0)
     }
 
     /// A partition of the offsets topic, and its leader.
     fn offsets_partition(&mut self) -> (TopicPartition, u32) {
         let topics = Some([TopicName::from(TopicName::CONSUMER_OFFSETS)].into());
-        match self.request(
-            1,
-            MetadataRequest {
-                topics,
-                allow_auto_topic_creation: false,
-            },
-        ) {
+        match self.request(1, fixtures::metadata(topics)) {
             Response::Metadata(body) => {
                 let topic = &body.topics[0];
                 let id = TopicPartition::new(topic.id.expect("it exists"), 0);
@@ -40,10 +35,8 @@ impl Cluster {
             isolation: IsolationLevel::ReadUncommitted,
             partitions: [(partition, None, OffsetSpec::Earliest)].into(),
         };
-        match self.request(at, request) {
-            Response::ListOffsets(body) => body.partitions[0].offset.map(|offset| offset.0),
-            other => panic!("{other:?}"),
-        }
+        let body = ListOffsetsResponse::try_from(self.request(at, request)).unwrap();
+        body.partitions[0].offset.map(|offset| offset.0)
     }
 }
 

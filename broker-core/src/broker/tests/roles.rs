@@ -1,9 +1,10 @@
 //! Requests that reach a node with the wrong role, and requests that a broker forwards to the controller.
 
 use super::*;
+use crate::fixtures;
 use crate::protocol::{
     Acks, AllocateProducerIdsRequest, ApiVersionsRequest, BatchBuilder, CreatePartitionsRequest, InitProducerIdRequest,
-    MetadataRequest, ProduceRequest,
+    ProduceRequest,
 };
 use crate::types::{BrokerEpoch, Timestamp, TopicId};
 
@@ -16,23 +17,17 @@ fn dedicated() -> Cluster {
 }
 
 fn more_partitions() -> CreatePartitionsRequest {
-    CreatePartitionsRequest {
-        topic: TopicName::from("orders"),
-        count: 4,
-        assignments: Vec::new(),
-        validate_only: false,
-    }
+    fixtures::create_partitions(TopicName::from("orders"), 4)
 }
 
 fn produce(acks: Acks) -> ProduceRequest {
     let mut builder = BatchBuilder::new();
     builder.push(Timestamp(0), None, Some(b"x"), &[]);
-    ProduceRequest {
+    fixtures::produce(
         acks,
-        timeout: SECOND,
-        partitions: [(TopicPartition::new(TopicId(100), 0), builder.build())].into(),
-        transaction: None,
-    }
+        SECOND,
+        [(TopicPartition::new(TopicId(100), 0), builder.build())].into(),
+    )
 }
 
 /// Matches Kafka's `SocketServer`.
@@ -41,11 +36,7 @@ fn a_request_that_its_listener_does_not_serve_ends_the_connection() {
     let mut cluster = dedicated();
     let topics = || Some([TopicName::from("orders")].into());
     let of_brokers: [Request; 4] = [
-        MetadataRequest {
-            topics: topics(),
-            allow_auto_topic_creation: false,
-        }
-        .into(),
+        fixtures::metadata(topics()).into(),
         InitProducerIdRequest::default().into(),
         produce(Acks::All).into(),
         produce(Acks::None).into(),
@@ -72,11 +63,7 @@ fn a_broker_is_not_the_controller() {
     let mut cluster = dedicated();
     // A request that arrives on the controller listener is not forwarded again.
     cluster.cut.insert((2, 1));
-    let reply_to = ReplyTo {
-        node: NodeId(3),
-        connection: ConnectionId::Inbound(3),
-        id: RequestId(1_000_000),
-    };
+    let reply_to = fixtures::reply_to(NodeId(3), 3, RequestId(1_000_000));
     let machine = cluster.nodes.get_mut(&2).and_then(|node| node.machine.as_mut());
     let machine = machine.expect("it runs");
     let opened = Input::Opened {
@@ -105,11 +92,7 @@ fn a_controller_that_resigns_while_it_appends_does_not_report_success() {
     cluster.pass(5 * SECOND);
     cluster.create_topic("orders");
     let controller = cluster.controller().expect("one is elected");
-    let reply_to = ReplyTo {
-        node: CLIENT,
-        connection: ConnectionId::Inbound(200),
-        id: RequestId(1_000_000),
-    };
+    let reply_to = fixtures::reply_to(CLIENT, 200, RequestId(1_000_000));
     cluster.announce(controller, reply_to.connection, CLIENT.0, Listener::Controller);
     cluster.pass(SECOND);
     // The request is the first input after a pause that is longer than the quorum's timeouts.
@@ -167,11 +150,7 @@ fn a_request_that_was_passed_on_is_sent_again_for_a_minute() {
 fn a_listener_says_what_it_serves() {
     let mut cluster = dedicated();
     let mut api_versions = |node: u32, listener: Listener, name: &str| {
-        let reply_to = ReplyTo {
-            node: NodeId(9),
-            connection: ConnectionId::Inbound(77),
-            id: RequestId(1_000_000),
-        };
+        let reply_to = fixtures::reply_to(NodeId(9), 77, RequestId(1_000_000));
         let opened = Input::Opened {
             connection: reply_to.connection,
             peer: Endpoint::of(NodeId(9), Listener::Broker),

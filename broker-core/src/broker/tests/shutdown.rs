@@ -1,7 +1,8 @@
 //! Graceful shutdown.
 
 use super::*;
-use crate::protocol::{Acks, MetadataRequest, ProduceRequest};
+use crate::fixtures;
+use crate::protocol::{Acks, MetadataResponse, ProduceResponse};
 use crate::protocol::{BatchBuilder, MetadataPartition};
 use crate::types::{LeaderEpoch, Timestamp};
 
@@ -27,16 +28,8 @@ impl Cluster {
     /// The partition of a topic as a broker describes it.
     pub(super) fn describe(&mut self, through: u32, topic: &str) -> MetadataPartition {
         let topics = Some([TopicName::from(topic)].into());
-        match self.request(
-            through,
-            MetadataRequest {
-                topics,
-                allow_auto_topic_creation: false,
-            },
-        ) {
-            Response::Metadata(body) => body.topics[0].partitions[0].clone(),
-            other => panic!("{other:?}"),
-        }
+        let body = MetadataResponse::try_from(self.request(through, fixtures::metadata(topics))).unwrap();
+        body.topics[0].partitions[0].clone()
     }
 
     pub(super) fn leader_of(&mut self, through: u32, topic: &str) -> Option<u32> {
@@ -46,16 +39,9 @@ impl Cluster {
     pub(super) fn produce(&mut self, to: u32, partition: TopicPartition) -> ErrorCode {
         let mut builder = BatchBuilder::new();
         builder.push(Timestamp(0), None, Some(b"x"), &[]);
-        let request = ProduceRequest {
-            acks: Acks::All,
-            timeout: 30 * SECOND,
-            partitions: [(partition, builder.build())].into(),
-            transaction: None,
-        };
-        match self.request(to, request) {
-            Response::Produce(body) => body.partitions[0].error,
-            other => panic!("{other:?}"),
-        }
+        let request = fixtures::produce(Acks::All, 30 * SECOND, [(partition, builder.build())].into());
+        let body = ProduceResponse::try_from(self.request(to, request)).unwrap();
+        body.partitions[0].error
     }
 
     /// The last flushed offset that a node reported for a partition.

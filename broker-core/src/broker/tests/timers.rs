@@ -2,7 +2,8 @@
 
 use super::members::with_coordinator;
 use super::*;
-use crate::protocol::{Acks, ApiKey, BatchBuilder, DeleteRecordsRequest, InitProducerIdRequest, ProduceRequest};
+use crate::fixtures;
+use crate::protocol::{Acks, ApiKey, BatchBuilder, DeleteRecordsRequest, InitProducerIdRequest};
 
 impl Cluster {
     /// Runs until a matching request is in transit, and returns its index in the queue.
@@ -157,12 +158,7 @@ fn the_cleaner_reaches_every_dirty_replica_within_its_backoff() {
     for offset in 0..4 {
         let mut builder = BatchBuilder::new();
         builder.push(Now::at(cluster.now).wall, Some(b"key"), Some(b"value"), &[]);
-        let request = ProduceRequest {
-            acks: Acks::All,
-            timeout: 5 * SECOND,
-            partitions: [(orders, builder.build())].into(),
-            transaction: None,
-        };
+        let request = fixtures::produce(Acks::All, 5 * SECOND, [(orders, builder.build())].into());
         assert_eq!(cluster.request(1, request).errors(), []);
         cluster.pass(Duration::from_millis(2_100));
         let cleaned = cluster.last_reported(|event| match event {

@@ -1,39 +1,25 @@
 //! Adding partitions to topics, and deleting topics.
 
 use super::*;
+use crate::fixtures;
 use crate::protocol::{
-    CreatePartitionsRequest, DeleteTopicsRequest, FetchMetadata, FetchPartition, FetchRequest, IsolationLevel,
-    MetadataRequest, TopicReference,
+    CreatePartitionsResponse, DeleteTopicsRequest, DeleteTopicsResponse, FetchMetadata, FetchPartition, FetchRequest,
+    MetadataResponse, TopicReference,
 };
 
 #[test]
 fn new_partitions_reach_clients_and_have_leaders() {
     let mut cluster = Cluster::new(Quirks::default());
     cluster.create_topic("orders");
-    let request = CreatePartitionsRequest {
-        topic: TopicName::from("orders"),
-        count: 4,
-        assignments: Vec::new(),
-        validate_only: false,
-    };
+    let request = fixtures::create_partitions(TopicName::from("orders"), 4);
     for (through, error) in [(2, ErrorCode::None), (3, ErrorCode::InvalidPartitions)] {
-        let Response::CreatePartitions(body) = cluster.request(through, request.clone()) else {
-            panic!("another answer")
-        };
+        let body = CreatePartitionsResponse::try_from(cluster.request(through, request.clone())).unwrap();
         assert_eq!(body.error, error, "asked of {through}");
         cluster.pass(SECOND);
     }
     for through in BROKERS {
         let topics = Some([TopicName::from("orders")].into());
-        let Response::Metadata(body) = cluster.request(
-            through,
-            MetadataRequest {
-                topics,
-                allow_auto_topic_creation: false,
-            },
-        ) else {
-            panic!("another answer")
-        };
+        let body = MetadataResponse::try_from(cluster.request(through, fixtures::metadata(topics))).unwrap();
         assert_eq!(body.topics[0].partitions.len(), 4, "asked of {through}");
         assert!(
             body.topics[0]
@@ -166,9 +152,7 @@ fn groups_outlive_the_deletion_of_their_topic() {
 impl Cluster {
     fn delete_topic(&mut self, through: u32, name: &str) {
         let topics = [TopicReference::Name(TopicName::from(name))].into();
-        let Response::DeleteTopics(body) = self.request(through, DeleteTopicsRequest { topics }) else {
-            panic!("another answer")
-        };
+        let body = DeleteTopicsResponse::try_from(self.request(through, DeleteTopicsRequest { topics })).unwrap();
         assert_eq!(body.topics[0].1, ErrorCode::None);
     }
 
@@ -185,23 +169,13 @@ impl Cluster {
 
 /// A fetch that waits for half a minute.
 fn fetch_of_records(partition: TopicPartition, from: i64) -> FetchRequest {
-    FetchRequest {
-        replica: None,
-        metadata: FetchMetadata::NONE,
-        max_wait_ms: 30_000,
-        min_bytes: 1,
-        max_bytes: 1 << 20,
-        isolation: IsolationLevel::ReadUncommitted,
-        partitions: [FetchPartition {
-            partition,
-            current_leader_epoch: None,
-            fetch_offset: Offset(from),
-            last_fetched_epoch: None,
+    fixtures::consumer_fetch(
+        FetchMetadata::NONE,
+        30_000,
+        [FetchPartition {
             log_start_offset: Offset(-1),
-            max_bytes: 1 << 20,
+            ..fixtures::fetch_partition(partition, Offset(from), 1 << 20)
         }]
         .into(),
-        forgotten: [].into(),
-        rack: None,
-    }
+    )
 }

@@ -7,8 +7,7 @@ use crate::types::{LeaderEpoch, PartitionEpoch};
 /// Brokers 1 to 4, with 4 fenced, and a partition with replicas 2, 1, 3, leader 2 and leader epoch 0. Broker 3 has left
 /// the ISR, so the partition epoch is 1.
 fn shrunk() -> (Bench, TopicPartition) {
-    let mut bench = Bench::active();
-    bench.join(&[1, 2, 3]);
+    let mut bench = Bench::with_brokers(&[1, 2, 3]);
     bench.register(4, 1);
     let partition = bench.create_placed(&[2, 1, 3]);
     let (error, state) = propose(&mut bench, partition, 2, (0, 0), &[2, 1]);
@@ -41,10 +40,7 @@ fn request(
 }
 
 fn call(bench: &mut Bench, request: AlterPartitionRequest) -> AlterPartitionResponse {
-    match bench.call(request) {
-        Response::AlterPartition(body) => body,
-        other => panic!("{other:?}"),
-    }
+    AlterPartitionResponse::try_from(bench.call(request)).unwrap()
 }
 
 pub(super) fn propose(
@@ -250,8 +246,7 @@ fn the_present_isr_is_no_change() {
 /// does not lead.
 #[test]
 fn a_partition_goes_back_to_its_first_replica() {
-    let mut bench = Bench::active();
-    bench.join(&[1, 2, 3]);
+    let mut bench = Bench::with_brokers(&[1, 2, 3]);
     let partition = bench.create_placed(&[2, 1, 3]);
     let pass = |bench: &mut Bench, seconds: u64, alive: &[u32]| {
         for _ in 0..seconds / 4 {

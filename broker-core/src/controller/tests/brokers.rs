@@ -1,6 +1,7 @@
 //! Registration, heartbeats, fencing, shutdown.
 
 use super::*;
+use crate::fixtures;
 use crate::protocol::{AllocateProducerIdsRequest, AllocateProducerIdsResponse};
 use crate::types::ProducerId;
 
@@ -54,8 +55,7 @@ fn the_same_run_may_register_again_and_another_one_waits_for_the_session_to_end(
 
 #[test]
 fn a_new_run_loses_the_leaderships_of_the_old_one() {
-    let mut bench = Bench::active();
-    bench.join(&[1, 2, 3]);
+    let mut bench = Bench::with_brokers(&[1, 2, 3]);
     let partition = bench.create_placed(&[2, 1, 3]);
     bench.pass(8 * SECOND);
     bench.heartbeat(1);
@@ -115,13 +115,11 @@ fn a_broker_is_fenced_by_the_first_check_after_its_session() {
         (Duration::from_millis(10_124), false),
         (Duration::from_millis(10_125), true),
     ] {
-        let mut bench = Bench::active();
-        bench.join(&[1]);
+        let mut bench = Bench::with_brokers(&[1]);
         bench.pass(silence);
         assert_eq!(bench.is_fenced(1), is_fenced, "{silence:?}");
     }
-    let mut bench = Bench::active();
-    bench.join(&[1]);
+    let mut bench = Bench::with_brokers(&[1]);
     for _ in 0..20 {
         bench.pass(8 * SECOND);
         assert!(!bench.heartbeat(1).is_fenced);
@@ -130,8 +128,7 @@ fn a_broker_is_fenced_by_the_first_check_after_its_session() {
 
 #[test]
 fn leaders_move_off_a_silent_broker_and_the_last_of_the_isr_waits() {
-    let mut bench = Bench::active();
-    bench.join(&[1, 2, 3]);
+    let mut bench = Bench::with_brokers(&[1, 2, 3]);
     let partition = bench.create_placed(&[2, 1, 3]);
     assert_eq!(bench.state(partition), (Some(2), [2, 1, 3].into(), 0, 0));
     let step = |bench: &mut Bench, alive: &[u32]| {
@@ -152,8 +149,7 @@ fn leaders_move_off_a_silent_broker_and_the_last_of_the_isr_waits() {
 
 #[test]
 fn an_unclean_election_happens_only_where_the_topic_allows_it() {
-    let mut bench = Bench::active();
-    bench.join(&[1, 2]);
+    let mut bench = Bench::with_brokers(&[1, 2]);
     let unclean = TopicConfig {
         unclean_leader_election_enable: true,
         ..TopicConfig::default()
@@ -177,8 +173,7 @@ fn an_unclean_election_happens_only_where_the_topic_allows_it() {
 
 #[test]
 fn a_new_active_controller_gives_fresh_sessions() {
-    let mut bench = Bench::active();
-    bench.join(&[1]);
+    let mut bench = Bench::with_brokers(&[1]);
     bench.pass(8 * SECOND);
     bench.fail_over();
     bench.pass(9 * SECOND);
@@ -189,8 +184,7 @@ fn a_new_active_controller_gives_fresh_sessions() {
 
 #[test]
 fn a_controlled_shutdown_moves_the_leaders_and_waits_for_everybody_to_know() {
-    let mut bench = Bench::active();
-    bench.join(&[1, 2, 3]);
+    let mut bench = Bench::with_brokers(&[1, 2, 3]);
     let partition = bench.create_placed(&[2, 1, 3]);
     for broker in [1, 2, 3] {
         bench.heartbeat(broker);
@@ -221,8 +215,7 @@ fn a_controlled_shutdown_moves_the_leaders_and_waits_for_everybody_to_know() {
 
 #[test]
 fn a_controlled_shutdown_survives_a_failover() {
-    let mut bench = Bench::active();
-    bench.join(&[1, 2]);
+    let mut bench = Bench::with_brokers(&[1, 2]);
     bench.create_placed(&[2, 1]);
     let request = BrokerHeartbeatRequest {
         want_shut_down: true,
@@ -231,17 +224,10 @@ fn a_controlled_shutdown_survives_a_failover() {
     assert!(!bench.heartbeat_with(request.clone()).should_shut_down);
     bench.fail_over();
     let topic = NewTopic {
-        name: TopicName::from("assigned"),
-        partitions: 1,
-        replication_factor: 2,
-        config: TopicConfig::default(),
         assignments: [nodes(&[1, 2])].into(),
-        overrides: Vec::new(),
+        ..NewTopic::new(TopicName::from("assigned"), 1, 2, TopicConfig::default())
     };
-    bench.call(CreateTopicsRequest {
-        topics: [topic].into(),
-        validate_only: false,
-    });
+    bench.call(fixtures::create_topics([topic].into()));
     let partition = TopicPartition::new(bench.topic("assigned"), 0);
     assert_eq!(bench.state(partition).1, [1], "the new controller keeps it out of ISRs");
     assert!(bench.heartbeat_with(request).should_shut_down);
@@ -249,8 +235,7 @@ fn a_controlled_shutdown_survives_a_failover() {
 
 #[test]
 fn producer_ids_are_given_once() {
-    let mut bench = Bench::active();
-    bench.join(&[1, 2]);
+    let mut bench = Bench::with_brokers(&[1, 2]);
     let request = |bench: &Bench, broker: u32| AllocateProducerIdsRequest {
         broker: NodeId(broker),
         broker_epoch: bench.broker_epoch(broker),
@@ -273,8 +258,7 @@ fn producer_ids_are_given_once() {
 
 #[test]
 fn a_broker_in_controlled_shutdown_gets_no_replica_until_it_is_fenced() {
-    let mut bench = Bench::active();
-    bench.join(&[1, 2, 3]);
+    let mut bench = Bench::with_brokers(&[1, 2, 3]);
     bench.create_placed(&[2, 1, 3]);
     let request = BrokerHeartbeatRequest {
         want_shut_down: true,

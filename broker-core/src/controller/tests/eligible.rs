@@ -2,12 +2,12 @@
 
 use super::*;
 use crate::config::ConfigChange;
-use crate::protocol::{ConfigResource, IncrementalAlterConfigsRequest};
+use crate::fixtures;
+use crate::protocol::{ConfigResource, IncrementalAlterConfigsResponse};
 
 /// A partition with `min.insync.replicas=2` whose brokers were fenced in the order 3, 2, 1.
 fn offline() -> (Bench, TopicPartition) {
-    let mut bench = Bench::active();
-    bench.join(&[1, 2, 3]);
+    let mut bench = Bench::with_brokers(&[1, 2, 3]);
     let config = TopicConfig {
         min_insync_replicas: 2,
         ..TopicConfig::default()
@@ -38,16 +38,12 @@ fn set(bench: &mut Bench, partition: TopicPartition, key: &str, value: &str) {
 }
 
 fn alter(bench: &mut Bench, partition: TopicPartition, key: &str, change: ConfigChange) {
-    let request = IncrementalAlterConfigsRequest {
-        resource: ConfigResource::Topic,
-        topic: bench.committed.topics[&partition.topic].name.clone(),
-        changes: [(key.into(), change)].into(),
-        replaces_all: false,
-        validate_only: false,
-    };
-    let Response::IncrementalAlterConfigs(response) = bench.call(request) else {
-        panic!("another response");
-    };
+    let request = fixtures::alter_configs(
+        ConfigResource::Topic,
+        bench.committed.topics[&partition.topic].name.clone(),
+        [(key.into(), change)].into(),
+    );
+    let response = IncrementalAlterConfigsResponse::try_from(bench.call(request)).unwrap();
     assert_eq!(response.error, ErrorCode::None);
 }
 
@@ -101,8 +97,7 @@ fn adding_or_removing_the_override_clears_the_elr_although_the_minimum_stays() {
         (pin(), pin(), Some(1)),
         (ConfigChange::Delete, ConfigChange::Delete, Some(1)),
     ] {
-        let mut bench = Bench::active();
-        bench.join(&[1]);
+        let mut bench = Bench::with_brokers(&[1]);
         let partition = bench.create_configured(&[1], &TopicConfig::default());
         alter(&mut bench, partition, KEY, before.clone());
         bench.only_alive(&[]);

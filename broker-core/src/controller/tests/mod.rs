@@ -17,17 +17,16 @@ use super::image::{ClusterImage, PartitionImage};
 use super::records::MetadataRecord;
 use crate::config::{BrokerConfig, Quirks, TopicConfig};
 use crate::disk::{DiskOp, DiskReply, FileName, OpId};
+use crate::fixtures;
 use crate::log::{Log, LogConfig};
-use crate::machine::{ConnectionId, Context, Instant, Now, Outbox, Output, ReplyTo, RequestId};
+use crate::machine::{Context, Instant, Now, Outbox, Output, RequestId};
 use crate::protocol::{
     BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerRegistrationRequest, BrokerRegistrationResponse,
-    CreateTopicsRequest, ErrorCode, NewTopic, Request, Response,
+    CreateTopicsResponse, ErrorCode, NewTopic, Request, Response,
 };
 use crate::quorum::{Quorum, QuorumEvent};
 use crate::random::Random;
-use crate::types::{
-    BrokerEpoch, DirectoryId, Listeners, NodeId, Offset, ReplicaKey, TopicId, TopicName, TopicPartition,
-};
+use crate::types::{BrokerEpoch, DirectoryId, NodeId, Offset, ReplicaKey, TopicId, TopicName, TopicPartition};
 
 /// A controller with its quorum, the committed image, and a disk that completes operations at once or on demand.
 struct Bench {
@@ -52,6 +51,13 @@ impl Bench {
         bench.disk_responds = true;
         bench.complete_disk_ops();
         assert!(bench.controller.deadline().is_some(), "it is active");
+        bench
+    }
+
+    /// An active controller that these brokers have joined.
+    fn with_brokers(brokers: &[u32]) -> Bench {
+        let mut bench = Bench::active();
+        bench.join(brokers);
         bench
     }
 
@@ -152,11 +158,7 @@ impl Bench {
     fn send(&mut self, body: impl Into<Request>) -> RequestId {
         self.requests += 1;
         let id = RequestId(self.requests);
-        let reply_to = ReplyTo {
-            node: NodeId(9),
-            connection: ConnectionId::Inbound(0),
-            id,
-        };
+        let reply_to = fixtures::reply_to(NodeId(9), 0, id);
         let body = body.into();
         self.with(|controller, quorum, ctx| controller.on_request(ctx, quorum, reply_to, body));
         id
@@ -217,17 +219,11 @@ impl Bench {
         previous_broker_epoch: Option<BrokerEpoch>,
     ) -> BrokerRegistrationResponse {
         let request = BrokerRegistrationRequest {
-            broker: NodeId(broker),
-            incarnation,
             directory,
-            listeners: Listeners::default(),
             previous_broker_epoch,
-            rack: None,
+            ..fixtures::registration(NodeId(broker), incarnation)
         };
-        match self.call(request) {
-            Response::BrokerRegistration(body) => body,
-            other => panic!("{other:?}"),
-        }
+        BrokerRegistrationResponse::try_from(self.call(request)).unwrap()
     }
 
     /// A heartbeat of a broker that has applied everything.
@@ -247,10 +243,7 @@ impl Bench {
     }
 
     fn heartbeat_with(&mut self, request: BrokerHeartbeatRequest) -> BrokerHeartbeatResponse {
-        match self.call(request) {
-            Response::BrokerHeartbeat(body) => body,
-            other => panic!("{other:?}"),
-        }
+        BrokerHeartbeatResponse::try_from(self.call(request)).unwrap()
     }
 
     fn broker_epoch(&self, broker: u32) -> BrokerEpoch {
@@ -270,21 +263,9 @@ impl Bench {
     }
 
     fn create(&mut self, name: &str, partitions: u32, replication_factor: u16, config: TopicConfig) -> ErrorCode {
-        let topic = NewTopic {
-            name: TopicName::from(name),
-            partitions,
-            replication_factor,
-            config,
-            assignments: Vec::new(),
-            overrides: Vec::new(),
-        };
-        match self.call(CreateTopicsRequest {
-            topics: [topic].into(),
-            validate_only: false,
-        }) {
-            Response::CreateTopics(body) => body.topics[0].1,
-            other => panic!("{other:?}"),
-        }
+        let topic = NewTopic::new(TopicName::from(name), partitions, replication_factor, config);
+        let body = CreateTopicsResponse::try_from(self.call(fixtures::create_topics([topic].into()))).unwrap();
+        body.topics[0].1
     }
 
     /// Creates a topic of one partition with these replicas, whatever the placement would be.

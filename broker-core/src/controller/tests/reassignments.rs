@@ -106,8 +106,7 @@ fn reassignments_follow_the_table() {
     };
     for row in MOVES.trim().lines() {
         let cells: Vec<&str> = row.split('|').map(str::trim).collect();
-        let mut bench = Bench::active();
-        bench.join(&[1, 2]);
+        let mut bench = Bench::with_brokers(&[1, 2]);
         let partition = bench.create_configured(&[1, 2], &config);
         bench.join(&[3, 4, 5]);
         let errors: Vec<ErrorCode> = cells[0]
@@ -126,8 +125,7 @@ fn a_cancellation_may_be_an_unclean_election() {
         unclean_leader_election_enable: true,
         ..TopicConfig::default()
     };
-    let mut bench = Bench::active();
-    bench.join(&[1, 2, 3, 4]);
+    let mut bench = Bench::with_brokers(&[1, 2, 3, 4]);
     let partition = bench.create_configured(&[1], &config);
     for step in ["move 34", "isr 13", "alive 234", "alive 1234", "cancel"] {
         assert_eq!(bench.operate(partition, step), ErrorCode::None, "{step}");

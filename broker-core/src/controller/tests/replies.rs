@@ -1,30 +1,14 @@
 //! Tests of when responses are sent, and of how a node that is not the active controller responds.
 
 use super::*;
-use crate::protocol::{
-    AllocateProducerIdsRequest, AlterPartitionRequest, CreatePartitionsRequest, DeleteTopicsRequest, TopicReference,
-};
+use crate::fixtures;
+use crate::protocol::{AllocateProducerIdsRequest, AlterPartitionRequest, DeleteTopicsRequest, TopicReference};
 
 fn every_request() -> Vec<Request> {
     let (broker, broker_epoch) = (NodeId(1), BrokerEpoch(1));
-    let topic = NewTopic {
-        name: TopicName::from("orders"),
-        partitions: 1,
-        replication_factor: 1,
-        config: TopicConfig::default(),
-        assignments: Vec::new(),
-        overrides: Vec::new(),
-    };
+    let topic = NewTopic::new(TopicName::from("orders"), 1, 1, TopicConfig::default());
     [
-        BrokerRegistrationRequest {
-            broker,
-            incarnation: 1,
-            directory: DirectoryId::FIRST,
-            previous_broker_epoch: None,
-            rack: None,
-            listeners: Listeners::default(),
-        }
-        .into(),
+        fixtures::registration(broker, 1).into(),
         BrokerHeartbeatRequest {
             broker,
             broker_epoch,
@@ -39,18 +23,8 @@ fn every_request() -> Vec<Request> {
             partitions: Vec::new(),
         }
         .into(),
-        CreateTopicsRequest {
-            topics: [topic].into(),
-            validate_only: false,
-        }
-        .into(),
-        CreatePartitionsRequest {
-            topic: TopicName::from("orders"),
-            count: 2,
-            assignments: Vec::new(),
-            validate_only: false,
-        }
-        .into(),
+        fixtures::create_topics([topic].into()).into(),
+        fixtures::create_partitions(TopicName::from("orders"), 2).into(),
         DeleteTopicsRequest {
             topics: [TopicReference::Name(TopicName::from("orders"))].into(),
         }
@@ -133,23 +107,9 @@ fn a_leader_keeps_requests_until_its_first_entry_is_committed() {
 fn replies_wait_for_the_commit_in_order() {
     let mut bench = Bench::active();
     bench.disk_responds = false;
-    let register = bench.send(BrokerRegistrationRequest {
-        broker: NodeId(1),
-        incarnation: 5,
-        directory: DirectoryId::FIRST,
-        previous_broker_epoch: None,
-        rack: None,
-        listeners: Listeners::default(),
-    });
+    let register = bench.send(fixtures::registration(NodeId(1), 5));
     // A retry writes no record, but must wait too, because its response refers to an uncommitted record.
-    let again = bench.send(BrokerRegistrationRequest {
-        broker: NodeId(1),
-        incarnation: 5,
-        directory: DirectoryId::FIRST,
-        previous_broker_epoch: None,
-        rack: None,
-        listeners: Listeners::default(),
-    });
+    let again = bench.send(fixtures::registration(NodeId(1), 5));
     assert!(bench.responses.is_empty());
     assert!(bench.committed.brokers.is_empty());
     bench.complete_disk_ops();
@@ -161,22 +121,11 @@ fn replies_wait_for_the_commit_in_order() {
 
 #[test]
 fn decisions_see_what_is_not_committed_yet() {
-    let mut bench = Bench::active();
-    bench.join(&[1]);
+    let mut bench = Bench::with_brokers(&[1]);
     bench.disk_responds = false;
     let create = |bench: &mut Bench| {
-        let topic = NewTopic {
-            name: TopicName::from("orders"),
-            partitions: 1,
-            replication_factor: 1,
-            config: TopicConfig::default(),
-            assignments: Vec::new(),
-            overrides: Vec::new(),
-        };
-        bench.send(CreateTopicsRequest {
-            topics: [topic].into(),
-            validate_only: false,
-        })
+        let topic = NewTopic::new(TopicName::from("orders"), 1, 1, TopicConfig::default());
+        bench.send(fixtures::create_topics([topic].into()))
     };
     let first = create(&mut bench);
     let second = create(&mut bench);
@@ -191,8 +140,7 @@ fn decisions_see_what_is_not_committed_yet() {
 
 #[test]
 fn a_lost_leadership_answers_everybody_and_forgets() {
-    let mut bench = Bench::active();
-    bench.join(&[1]);
+    let mut bench = Bench::with_brokers(&[1]);
     bench.disk_responds = false;
     // In reverse order the first request writes a record, so all the others wait for its commit.
     let requests = every_request().into_iter().rev();
@@ -234,8 +182,7 @@ fn an_idle_controller_writes_a_no_op_every_half_second() {
 #[test]
 fn equal_images_have_equal_digests_and_different_ones_differ() {
     let scenario = |brokers: &[u32]| {
-        let mut bench = Bench::active();
-        bench.join(brokers);
+        let mut bench = Bench::with_brokers(brokers);
         bench.create("orders", 3, 2, TopicConfig::default());
         bench
     };

@@ -4,7 +4,8 @@ use alloc::string::String;
 use alloc::vec;
 
 use super::*;
-use crate::protocol::{CreatePartitionsRequest, DeleteTopicsRequest, TopicReference};
+use crate::fixtures;
+use crate::protocol::{CreatePartitionsResponse, DeleteTopicsRequest, DeleteTopicsResponse, TopicReference};
 use crate::sorted::SortedMap;
 use crate::types::LeaderEpoch;
 
@@ -63,23 +64,10 @@ fn topics_are_created_or_refused() {
 
 #[test]
 fn one_request_creates_each_topic_by_itself() {
-    let mut bench = Bench::active();
-    bench.join(&[1]);
-    let topic = |name: &str, partitions| NewTopic {
-        name: TopicName::from(name),
-        partitions,
-        replication_factor: 1,
-        config: TopicConfig::default(),
-        assignments: Vec::new(),
-        overrides: Vec::new(),
-    };
+    let mut bench = Bench::with_brokers(&[1]);
+    let topic = |name: &str, partitions| NewTopic::new(TopicName::from(name), partitions, 1, TopicConfig::default());
     let topics = [topic("a", 2), topic("b", 0), topic("a", 1), topic("c", 1)];
-    let Response::CreateTopics(response) = bench.call(CreateTopicsRequest {
-        topics: topics.into(),
-        validate_only: false,
-    }) else {
-        panic!("another answer")
-    };
+    let response = CreateTopicsResponse::try_from(bench.call(fixtures::create_topics(topics.into()))).unwrap();
     let errors: Vec<_> = response.topics.iter().map(|(_, error, id)| (*error, *id)).collect();
     let expected = [
         (ErrorCode::None, Some(bench.topic("a"))),
@@ -98,8 +86,7 @@ fn one_request_creates_each_topic_by_itself() {
 
 #[test]
 fn leaders_are_spread_evenly_and_pairs_fairly() {
-    let mut bench = Bench::active();
-    bench.join(&[1, 2, 3, 4]);
+    let mut bench = Bench::with_brokers(&[1, 2, 3, 4]);
     assert_eq!(bench.create("wide", 200, 2, TopicConfig::default()), ErrorCode::None);
     let mut leaders: SortedMap<NodeId, u32> = SortedMap::new();
     let mut pairs: SortedMap<Vec<NodeId>, u32> = SortedMap::new();
@@ -152,8 +139,7 @@ fn every_replica_set_has_no_broker_twice() {
 
 #[test]
 fn topics_grow_or_stay() {
-    let mut bench = Bench::active();
-    bench.join(&[1, 2, 3]);
+    let mut bench = Bench::with_brokers(&[1, 2, 3]);
     bench.create("orders", 2, 2, TopicConfig::default());
     let before = bench.committed.topics[&bench.topic("orders")].clone();
     for (name, count, error, partitions) in [
@@ -165,15 +151,8 @@ fn topics_grow_or_stay() {
         ("orders", 5, ErrorCode::None, 5),
         ("orders", 5, ErrorCode::InvalidPartitions, 5),
     ] {
-        let request = CreatePartitionsRequest {
-            topic: TopicName::from(name),
-            count,
-            assignments: Vec::new(),
-            validate_only: false,
-        };
-        let Response::CreatePartitions(response) = bench.call(request) else {
-            panic!("another answer")
-        };
+        let request = fixtures::create_partitions(TopicName::from(name), count);
+        let response = CreatePartitionsResponse::try_from(bench.call(request)).unwrap();
         assert_eq!(response.error, error, "{name} to {count}");
         let topic = &bench.committed.topics[&bench.topic("orders")];
         assert_eq!(topic.partitions.len(), partitions, "{name} to {count}");
@@ -189,8 +168,7 @@ fn topics_grow_or_stay() {
 
 #[test]
 fn topics_are_deleted_or_not() {
-    let mut bench = Bench::active();
-    bench.join(&[1, 2, 3]);
+    let mut bench = Bench::with_brokers(&[1, 2, 3]);
     let by_name = |name: &str| TopicReference::Name(TopicName::from(name));
     let absent = TopicReference::Id(TopicId(100));
     for name in ["a", "b", "c", "d", TopicName::CONSUMER_OFFSETS] {
@@ -223,9 +201,7 @@ fn topics_are_deleted_or_not() {
         let request = DeleteTopicsRequest {
             topics: requested.clone(),
         };
-        let Response::DeleteTopics(response) = bench.call(request) else {
-            panic!("another answer")
-        };
+        let response = DeleteTopicsResponse::try_from(bench.call(request)).unwrap();
         let expected: Vec<_> = requested.iter().cloned().zip(errors).collect();
         assert_eq!(response.topics, expected);
         assert_eq!(bench.committed.topics.len(), left, "{requested:?}");
@@ -249,12 +225,8 @@ fn placement_uses_every_registered_rack_and_prefers_unfenced_brokers() {
     let mut bench = Bench::active();
     for (broker, rack) in [(1, "a"), (2, "a"), (3, "b"), (4, "b")] {
         bench.call(BrokerRegistrationRequest {
-            broker: NodeId(broker),
-            incarnation: 1,
-            directory: DirectoryId::FIRST,
-            listeners: Listeners::default(),
-            previous_broker_epoch: None,
             rack: Some(rack.into()),
+            ..fixtures::registration(NodeId(broker), 1)
         });
     }
     for broker in [1, 2, 3] {

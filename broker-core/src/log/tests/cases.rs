@@ -187,9 +187,7 @@ fn segments_roll_when_full() {
         segment_bytes: 10 * (size - 1),
         ..LAZY
     });
-    for _ in 0..11 {
-        assert!(rig.lead(&batch(1, 10), 0).is_ok());
-    }
+    rig.lead_repeatedly(11, &batch(1, 10), 0);
     let bases = |rig: &Rig| rig.disk.segments().iter().map(|(base, _)| base.0).collect::<Vec<_>>();
     assert_eq!(bases(&rig), [0, 9]);
     // The closed segment is flushed, the active one is not.
@@ -278,9 +276,7 @@ fn the_tail_is_bounded_and_the_rest_is_read_from_the_disk() {
         tail_cache_bytes: 3 * size - 1,
         ..LAZY
     });
-    for _ in 0..6 {
-        assert!(rig.lead(&batch(1, 10), 0).is_ok());
-    }
+    rig.lead_repeatedly(6, &batch(1, 10), 0);
     assert_eq!(rig.in_memory(), 2);
     let found = |read: Result<Read, OffsetOutOfRange>| match read.expect("it is in range") {
         Read::Batches(batches) => (None, batches.len() as u64),
@@ -320,9 +316,7 @@ fn damage_is_noticed() {
         tail_cache_bytes: 0,
         ..LAZY
     });
-    for _ in 0..3 {
-        assert!(rig.lead(&batch(1, 10), 0).is_ok());
-    }
+    rig.lead_repeatedly(3, &batch(1, 10), 0);
     let Ok(Read::OnDisk(read)) = rig.log.read(Offset(0), Offset(3), u64::MAX) else {
         panic!("nothing is in memory");
     };
@@ -352,9 +346,7 @@ fn bytes_from_before_a_cut_are_not_the_logs() {
         tail_cache_bytes: 0,
         ..LAZY
     });
-    for _ in 0..3 {
-        assert!(rig.lead(&batch(1, 10), 0).is_ok());
-    }
+    rig.lead_repeatedly(3, &batch(1, 10), 0);
     let all = |rig: &Rig| bytes::Bytes::from(rig.disk.content());
     let bases = |rig: &Rig, bytes: &bytes::Bytes, from, limit, max_bytes| {
         let read = FileRead {
@@ -474,9 +466,7 @@ fn a_cut_removes_segments_and_cuts_one() {
             segment_bytes: 2 * size,
             ..LAZY
         });
-        for _ in 0..6 {
-            assert!(rig.lead(&batch(2, 1), 0).is_ok());
-        }
+        rig.lead_repeatedly(6, &batch(2, 1), 0);
         rig.disk.requested.clear();
         rig.events.clear();
         rig.truncate(to);
@@ -535,11 +525,7 @@ fn the_index_of_a_removed_log_does_not_return_with_a_power_loss() {
 
 #[test]
 fn starting_over() {
-    let mut rig = Rig::new(LogConfig {
-        segment_bytes: 1,
-        flush_messages: 1,
-        ..LAZY
-    });
+    let mut rig = Rig::new(EAGER_ROLLING);
     for _ in 0..2 {
         assert!(rig.lead(&produced(7, 0, 0, 1), 0).is_ok());
     }

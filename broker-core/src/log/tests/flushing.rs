@@ -11,13 +11,8 @@ use crate::protocol::ErrorCode;
 /// With `flush.messages=1`, one sync is in flight, and the next covers everything appended meanwhile.
 #[test]
 fn group_commit() {
-    let mut rig = Rig::new(LogConfig {
-        flush_messages: 1,
-        ..LAZY
-    });
-    for _ in 0..3 {
-        assert!(rig.lead(&batch(1, 1), 0).is_ok());
-    }
+    let mut rig = Rig::new(EAGER);
+    rig.lead_repeatedly(3, &batch(1, 1), 0);
     assert_eq!(rig.disk.open_syncs(), 1);
     assert_eq!(rig.log.ackable_end(), Offset(0));
     assert_eq!(rig.complete_sync(0), DiskProgress::Flushed);
@@ -37,14 +32,8 @@ fn group_commit() {
 
 #[test]
 fn syncs_of_two_segments_may_end_in_any_order() {
-    let mut rig = Rig::new(LogConfig {
-        flush_messages: 1,
-        segment_bytes: 1,
-        ..LAZY
-    });
-    for _ in 0..3 {
-        assert!(rig.lead(&batch(1, 1), 0).is_ok());
-    }
+    let mut rig = Rig::new(EAGER_ROLLING);
+    rig.lead_repeatedly(3, &batch(1, 1), 0);
     assert_eq!(rig.disk.open_syncs(), 3);
     assert_eq!(rig.complete_sync(2), DiskProgress::Nothing);
     assert_eq!(rig.complete_sync(0), DiskProgress::Flushed);
@@ -91,10 +80,7 @@ fn what_waits_for_long_is_flushed() {
 /// A sync issued before a truncation proves nothing about what was written after it.
 #[test]
 fn a_sync_from_before_a_cut() {
-    let mut rig = Rig::new(LogConfig {
-        flush_messages: 1,
-        ..LAZY
-    });
+    let mut rig = Rig::new(EAGER);
     for _ in 0..3 {
         assert!(rig.lead(&batch(1, 1), 0).is_ok());
         rig.complete_all();
@@ -117,11 +103,7 @@ fn a_sync_from_before_a_cut() {
 /// A sync of a segment that a truncation removed proves nothing about a new segment of the same name.
 #[test]
 fn a_sync_of_a_removed_segment() {
-    let mut rig = Rig::new(LogConfig {
-        flush_messages: 1,
-        segment_bytes: 1,
-        ..LAZY
-    });
+    let mut rig = Rig::new(EAGER_ROLLING);
     assert!(rig.lead(&batch(1, 1), 0).is_ok());
     rig.complete_all();
     assert!(rig.lead(&batch(1, 1), 0).is_ok());
@@ -144,9 +126,7 @@ fn a_cut_is_durable_before_what_follows_it() {
         segment_bytes: 2 * size,
         ..LAZY
     });
-    for _ in 0..2 {
-        assert!(rig.lead(&batch(1, 1), 0).is_ok());
-    }
+    rig.lead_repeatedly(2, &batch(1, 1), 0);
     rig.complete_all();
     rig.disk.requested.clear();
     rig.truncate(1);
@@ -165,10 +145,7 @@ fn a_cut_is_durable_before_what_follows_it() {
 
 #[test]
 fn a_failed_operation_takes_the_log_offline() {
-    let mut rig = Rig::new(LogConfig {
-        flush_messages: 1,
-        ..LAZY
-    });
+    let mut rig = Rig::new(EAGER);
     assert!(rig.lead(&batch(1, 1), 0).is_ok());
     let op = rig.disk.finish_sync(0);
     let mut complete_sync = |result| rig.call(|log, ctx| log.on_disk(ctx, op, &result));
@@ -208,9 +185,7 @@ fn a_failed_operation_takes_the_log_offline() {
 fn a_cut_is_synced_only_by_the_next_flush() {
     for appends in [0, 1] {
         let mut rig = Rig::new(LAZY);
-        for _ in 0..2 {
-            assert!(rig.lead(&batch(1, 1), 0).is_ok());
-        }
+        rig.lead_repeatedly(2, &batch(1, 1), 0);
         rig.call(|log, ctx| log.flush(ctx));
         rig.complete_all();
         rig.disk.requested.clear();

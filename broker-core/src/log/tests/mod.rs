@@ -19,15 +19,24 @@ use crate::machine::{Context, Instant, Now, Outbox, Output};
 use crate::protocol::BatchBuilder;
 use crate::random::Random;
 use crate::trace::{self, Event};
-use crate::types::{PartitionIndex, ProducerEpoch, ProducerId, Sequence, Timestamp, TopicId};
+use crate::types::{ProducerEpoch, ProducerId, Sequence, Timestamp, TopicId};
 
-const PARTITION: TopicPartition = TopicPartition {
-    topic: TopicId(100),
-    partition: PartitionIndex(0),
-};
+const PARTITION: TopicPartition = TopicPartition::new(TopicId(100), 0);
 
 /// Lazy flush, everything in memory, one segment.
 const LAZY: LogConfig = LogConfig::PLAIN;
+
+/// A log that flushes after every append.
+const EAGER: LogConfig = LogConfig {
+    flush_messages: 1,
+    ..LAZY
+};
+
+/// A log that also gives each batch its own segment.
+const EAGER_ROLLING: LogConfig = LogConfig {
+    segment_bytes: 1,
+    ..EAGER
+};
 
 /// A log, its disk, and the events that it emitted.
 struct Rig {
@@ -103,6 +112,12 @@ impl Rig {
 
     fn lead(&mut self, batch: &RecordBatch, epoch: i32) -> Result<AppendOutcome, crate::protocol::ErrorCode> {
         self.call(|log, ctx| log.append_as_leader(ctx, batch, LeaderEpoch(epoch)))
+    }
+
+    fn lead_repeatedly(&mut self, times: usize, batch: &RecordBatch, epoch: i32) {
+        for _ in 0..times {
+            assert!(self.lead(batch, epoch).is_ok());
+        }
     }
 
     fn truncate(&mut self, to: i64) {

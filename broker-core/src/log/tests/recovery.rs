@@ -192,14 +192,8 @@ fn the_first_bad_batch_cuts() {
 
 #[test]
 fn the_repairs_syncs_make_the_log_durable() {
-    let mut rig = Rig::new(LogConfig {
-        segment_bytes: 1,
-        flush_messages: 1,
-        ..LAZY
-    });
-    for _ in 0..3 {
-        assert!(rig.lead(&batch(1, 1), 0).is_ok());
-    }
+    let mut rig = Rig::new(EAGER_ROLLING);
+    rig.lead_repeatedly(3, &batch(1, 1), 0);
     rig.restart();
     assert_eq!(rig.log.ackable_end(), Offset(0));
     assert!(matches!(
@@ -377,9 +371,7 @@ fn a_power_loss_after_a_segment_has_filled_behind_a_cut() {
     let segment_bytes = batch(1, 1).size() * 2;
     for to in [0, 1] {
         no_batch_is_made_of_two(LogConfig { segment_bytes, ..LAZY }, |rig, _| {
-            for _ in 0..2 {
-                assert!(rig.lead(&batch(1, 1), 0).is_ok());
-            }
+            rig.lead_repeatedly(2, &batch(1, 1), 0);
             rig.call(|log, ctx| log.flush(ctx));
             rig.complete_all();
             rig.truncate(to);

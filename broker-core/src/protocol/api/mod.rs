@@ -276,18 +276,6 @@ api! {
 }
 
 impl ApiKey {
-    /// The APIs that are used only for transactions.
-    pub const TRANSACTION_APIS: [ApiKey; 8] = [
-        ApiKey::AddPartitionsToTxn,
-        ApiKey::AddOffsetsToTxn,
-        ApiKey::EndTxn,
-        ApiKey::WriteTxnMarkers,
-        ApiKey::TxnOffsetCommit,
-        ApiKey::DescribeProducers,
-        ApiKey::DescribeTransactions,
-        ApiKey::ListTransactions,
-    ];
-
     /// Whether a node of this Kafka version accepts requests of this API on `listener`.
     #[inline]
     pub(crate) fn is_offered(self, listener: Listener, version: KafkaVersion) -> bool {

@@ -11,6 +11,7 @@ use super::disk::Disk;
 use super::rules::Rules;
 use crate::config::{BrokerConfig, KafkaVersion, Quirks};
 use crate::disk::{FileName, OpId};
+use crate::fixtures;
 use crate::log::{Log, LogConfig};
 use crate::machine::{ConnectionId, Context, Instant, Now, Outbox, Output, Peers, ReplyTo, RequestId};
 use crate::protocol::{Request, Response, VoteRequest};
@@ -253,11 +254,7 @@ impl Cluster {
 
     /// Like `call`, but does not wait. The response ends up in `responses`.
     pub fn post(&mut self, id: NodeId, body: impl Into<Request>) {
-        let reply_to = ReplyTo {
-            node: OUTSIDER,
-            connection: ConnectionId::Inbound(0),
-            id: RequestId(0),
-        };
+        let reply_to = fixtures::reply_to(OUTSIDER, 0, RequestId(0));
         let body = body.into();
         if let Request::Vote(vote) = &body {
             self.vote_requests.insert(reply_to, vote.clone());
@@ -479,11 +476,7 @@ impl Cluster {
                 &stored,
             );
         }
-        let reply_to = ReplyTo {
-            node: from,
-            connection: ConnectionId::Inbound(node.run),
-            id,
-        };
+        let reply_to = fixtures::reply_to(from, node.run, id);
         self.transmit(from, to, || Queued::Request(to, reply_to, body.clone()));
     }
 

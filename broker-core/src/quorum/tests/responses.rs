@@ -3,9 +3,11 @@
 use core::time::Duration;
 
 use super::cluster::Cluster;
+use crate::fixtures;
 use crate::protocol::{
-    BeginQuorumEpochRequest, EndQuorumEpochRequest, ErrorCode, FetchMetadata, FetchPartition, FetchPartitionResponse,
-    FetchRequest, FetchResponse, FetchingReplica, IsolationLevel, Response, VoteRequest,
+    BeginQuorumEpochRequest, BeginQuorumEpochResponse, EndQuorumEpochRequest, EndQuorumEpochResponse, ErrorCode,
+    FetchMetadata, FetchPartition, FetchPartitionResponse, FetchRequest, FetchResponse, FetchingReplica, Response,
+    VoteRequest,
 };
 use crate::trace::QuorumRole;
 use crate::types::{DirectoryId, EpochEndOffset, LeaderEpoch, LeaderIdAndEpoch, NodeId, Offset, TopicPartition};
@@ -43,29 +45,23 @@ fn fetch_request(replica: NodeId, epoch: i32, offset: i64, last_epoch: i32) -> F
             broker_epoch: None,
             directory: DirectoryId::FIRST,
         }),
-        metadata: FetchMetadata::NONE,
-        max_wait_ms: 500,
-        min_bytes: 1,
         max_bytes: 1_000_000,
-        isolation: IsolationLevel::ReadUncommitted,
-        partitions: alloc::vec![FetchPartition {
-            partition: TopicPartition::CLUSTER_METADATA,
-            current_leader_epoch: Some(LeaderEpoch(epoch)),
-            fetch_offset: Offset(offset),
-            last_fetched_epoch: (last_epoch >= 0).then_some(LeaderEpoch(last_epoch)),
-            log_start_offset: Offset(0),
-            max_bytes: 1_000_000,
-        }],
-        forgotten: [].into(),
-        rack: None,
+        ..fixtures::consumer_fetch(
+            FetchMetadata::NONE,
+            500,
+            alloc::vec![FetchPartition {
+                current_leader_epoch: Some(LeaderEpoch(epoch)),
+                last_fetched_epoch: (last_epoch >= 0).then_some(LeaderEpoch(last_epoch)),
+                ..fixtures::fetch_partition(TopicPartition::CLUSTER_METADATA, Offset(offset), 1_000_000)
+            }],
+        )
     }
 }
 
 fn fetch(cluster: &mut Cluster, to: NodeId, epoch: i32, offset: i64, last_epoch: i32) -> FetchPartitionResponse {
-    match cluster.call(to, fetch_request(NodeId(77), epoch, offset, last_epoch)) {
-        Response::Fetch(mut body) => body.partitions.remove(0),
-        other => panic!("{other:?}"),
-    }
+    let mut body =
+        FetchResponse::try_from(cluster.call(to, fetch_request(NodeId(77), epoch, offset, last_epoch))).unwrap();
+    body.partitions.remove(0)
 }
 
 #[test]
@@ -292,9 +288,7 @@ fn epochs_begin_and_end_by_their_leaders_word() {
         (begin(other, 5), ErrorCode::None, 5, Some(other)),
     ] {
         let name = alloc::format!("{request:?}");
-        let Response::BeginQuorumEpoch(response) = cluster.call(follower, request) else {
-            panic!("another answer")
-        };
+        let response = BeginQuorumEpochResponse::try_from(cluster.call(follower, request)).unwrap();
         let actual = (response.error, response.epoch, response.leader);
         assert_eq!(actual, (error, LeaderEpoch(epoch), known), "{name}");
     }
@@ -309,9 +303,7 @@ fn epochs_begin_and_end_by_their_leaders_word() {
         (end(5, follower), ErrorCode::None, QuorumRole::Prospective),
     ] {
         let name = alloc::format!("{request:?}");
-        let Response::EndQuorumEpoch(response) = cluster.call(follower, request) else {
-            panic!("another answer")
-        };
+        let response = EndQuorumEpochResponse::try_from(cluster.call(follower, request)).unwrap();
         assert_eq!((response.error, response.epoch), (error, LeaderEpoch(5)), "{name}");
         cluster.run_for(Duration::from_millis(1));
         assert_eq!(cluster.quorum(follower).role.kind(), role, "{name}");

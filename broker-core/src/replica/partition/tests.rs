@@ -1,6 +1,7 @@
 //! Tests of a single replica: checkpoints, and truncation near the log start offset.
 
 use super::*;
+use crate::fixtures;
 use crate::log::LogConfig;
 use crate::machine::{Instant, Now, Outbox};
 use crate::random::Random;
@@ -73,12 +74,9 @@ fn a_follower_that_ends_where_its_leader_starts_must_have_what_was_deleted() {
     let partition = Partition::new(id, TopicConfig::default(), Quirks::NONE, log, Offset(3));
     for (start, epoch, parts) in [(0, 0, true), (0, 1, false), (2, 0, false)] {
         let fetch = FetchPartition {
-            partition: id,
-            current_leader_epoch: None,
-            fetch_offset: Offset(2),
             last_fetched_epoch: Some(LeaderEpoch(epoch)),
             log_start_offset: Offset(start),
-            max_bytes: 1,
+            ..fixtures::fetch_partition(id, Offset(2), 1)
         };
         assert_eq!(partition.divergence(&fetch).is_some(), parts, "{fetch:?}");
     }

@@ -8,13 +8,13 @@ use core::time::Duration;
 
 use super::*;
 use crate::config::{CleanupPolicy, Quirks, TopicCompression, TopicConfig};
+use crate::fixtures;
 use crate::log::{Log, LogConfig, Read};
 use crate::machine::{Instant, Now, Outbox};
 use crate::protocol::record_batch::HEADER_SIZE;
 use crate::protocol::{BatchBuilder, Codecs};
 use crate::random::Random;
-use crate::replica::state::PartitionState;
-use crate::types::{BrokerEpoch, Compression, LeaderEpoch, NodeId, PartitionEpoch, TopicId};
+use crate::types::{BrokerEpoch, Compression, NodeId, TopicId};
 
 const LEADER: NodeId = NodeId(1);
 
@@ -48,13 +48,7 @@ fn send(config: &TopicConfig, batch: &RecordBatch) -> Result<RecordBatch, ErrorC
         unfenced: &unfenced,
         codecs: codecs::<BROKER>(),
     };
-    let state = PartitionState {
-        replicas: [LEADER].into(),
-        isr: [LEADER].into(),
-        leader: Some(LEADER),
-        leader_epoch: LeaderEpoch(0),
-        partition_epoch: PartitionEpoch(0),
-    };
+    let state = fixtures::partition_state(Some(LEADER), [LEADER].into(), [LEADER].into());
     partition.apply(&mut ctx, view, state);
     append(
         &mut ctx,

@@ -7,18 +7,13 @@ use crate::config::{
     ByteRates, ClientIdentity, ClientQuotas, EntityName, QuotaEntity, QuotaKind, ThrottleSide, ThrottledReplicas,
 };
 use crate::disk::DiskOp;
+use crate::fixtures;
 use crate::machine::{Now, Outbox, Output, ReplyTo};
-use crate::protocol::{
-    Acks, BatchBuilder, FetchMetadata, FetchPartition, FetchRequest, FetchResponse, FetchingReplica, IsolationLevel,
-    ProduceRequest, Request,
-};
+use crate::protocol::{Acks, BatchBuilder, FetchMetadata, FetchPartition, FetchRequest, FetchResponse, Request};
 use crate::replica::*;
-use crate::types::{DirectoryId, PartitionEpoch, PartitionIndex, Timestamp};
+use crate::types::Timestamp;
 
-const ORDERS: TopicPartition = TopicPartition {
-    topic: TopicId(100),
-    partition: PartitionIndex(0),
-};
+const ORDERS: TopicPartition = TopicPartition::new(TopicId(100), 0);
 /// The size of every batch, in bytes.
 const BATCH: u32 = 1_000;
 
@@ -53,13 +48,11 @@ impl Bench {
             connection: ConnectionId::Inbound(1),
             files: SortedMap::new(),
         };
-        let state = PartitionState {
-            replicas: vec![NodeId(1), NodeId(2)],
-            isr: isr.iter().copied().map(NodeId).collect(),
-            leader: Some(NodeId(1)),
-            leader_epoch: LeaderEpoch(0),
-            partition_epoch: PartitionEpoch(0),
-        };
+        let state = fixtures::partition_state(
+            Some(NodeId(1)),
+            vec![NodeId(1), NodeId(2)],
+            isr.iter().copied().map(NodeId).collect(),
+        );
         let topic = TopicConfig {
             segment_bytes: 4_500,
             min_insync_replicas: 1,
@@ -111,12 +104,7 @@ impl Bench {
         builder.push(Timestamp(1), None, Some(&[7; 930]), &[]);
         let batch = builder.build();
         assert_eq!(batch.size(), u64::from(BATCH));
-        let request = ProduceRequest {
-            acks,
-            timeout: Duration::from_secs(1),
-            partitions: vec![(ORDERS, batch)],
-            transaction: None,
-        };
+        let request = fixtures::produce(acks, Duration::from_secs(1), vec![(ORDERS, batch)]);
         let reply_to = self.meter(&request.clone().into());
         self.with(|replicas, ctx| replicas.on_produce(ctx, reply_to, request))
     }
@@ -149,32 +137,21 @@ impl Bench {
 
 fn consumer_fetch(offset: i64, max_bytes: u32) -> FetchRequest {
     FetchRequest {
-        replica: None,
-        metadata: FetchMetadata::NONE,
-        max_wait_ms: 0,
-        min_bytes: 1,
         max_bytes: u32::MAX,
-        isolation: IsolationLevel::ReadUncommitted,
-        partitions: vec![FetchPartition {
-            partition: ORDERS,
-            current_leader_epoch: Some(LeaderEpoch(0)),
-            fetch_offset: Offset(offset),
-            last_fetched_epoch: None,
-            log_start_offset: Offset::ZERO,
-            max_bytes,
-        }],
-        forgotten: [].into(),
-        rack: None,
+        ..fixtures::consumer_fetch(
+            FetchMetadata::NONE,
+            0,
+            vec![FetchPartition {
+                current_leader_epoch: Some(LeaderEpoch(0)),
+                ..fixtures::fetch_partition(ORDERS, Offset(offset), max_bytes)
+            }],
+        )
     }
 }
 
 fn follower_fetch(offset: i64, max_bytes: u32) -> FetchRequest {
     FetchRequest {
-        replica: Some(FetchingReplica {
-            id: NodeId(2),
-            broker_epoch: Some(BrokerEpoch(1)),
-            directory: DirectoryId::FIRST,
-        }),
+        replica: Some(fixtures::replica(NodeId(2), Some(BrokerEpoch(1)))),
         ..consumer_fetch(offset, max_bytes)
     }
 }

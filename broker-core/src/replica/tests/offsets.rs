@@ -4,16 +4,14 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use crate::disk::DiskOp;
+use crate::fixtures;
 use crate::machine::{Now, Outbox, Output, ReplyTo};
-use crate::protocol::{Acks, BatchBuilder, IsolationLevel, ListOffsetsRequest, OffsetSpec, ProduceRequest};
+use crate::protocol::{Acks, BatchBuilder, IsolationLevel, ListOffsetsRequest, OffsetSpec};
 use crate::random::Random;
 use crate::replica::*;
-use crate::types::{PartitionEpoch, PartitionIndex, Timestamp};
+use crate::types::Timestamp;
 
-pub(super) const TP: TopicPartition = TopicPartition {
-    topic: TopicId(100),
-    partition: PartitionIndex(0),
-};
+pub(super) const TP: TopicPartition = TopicPartition::new(TopicId(100), 0);
 
 /// A broker with the only replica of one partition, and its disk.
 pub(super) struct SingleBroker {
@@ -40,13 +38,7 @@ impl SingleBroker {
             rng,
             files: SortedMap::new(),
         };
-        let state = PartitionState {
-            replicas: vec![id],
-            isr: vec![id],
-            leader: Some(id),
-            leader_epoch: LeaderEpoch(0),
-            partition_epoch: PartitionEpoch(0),
-        };
+        let state = fixtures::partition_state(Some(id), vec![id], vec![id]);
         broker.call(|replicas, ctx| replicas.apply(ctx, TP, &TopicConfig::default(), state));
         broker
     }
@@ -77,11 +69,7 @@ impl SingleBroker {
     }
 
     pub fn reply_to() -> ReplyTo {
-        ReplyTo {
-            node: NodeId(9),
-            connection: ConnectionId::Inbound(1),
-            id: RequestId(1),
-        }
+        fixtures::reply_to(NodeId(9), 1, RequestId(1))
     }
 
     fn produce(&mut self, timestamps: &[i64]) {
@@ -89,12 +77,7 @@ impl SingleBroker {
         for timestamp in timestamps {
             builder.push(Timestamp(*timestamp), None, Some(b"value"), &[]);
         }
-        let request = ProduceRequest {
-            acks: Acks::Leader,
-            timeout: Duration::ZERO,
-            partitions: vec![(TP, builder.build())],
-            transaction: None,
-        };
+        let request = fixtures::produce(Acks::Leader, Duration::ZERO, vec![(TP, builder.build())]);
         self.call(|replicas, ctx| replicas.on_produce(ctx, SingleBroker::reply_to(), request));
     }
 }

@@ -7,18 +7,15 @@ use bytes::Bytes;
 
 use crate::config::{BrokerConfig, Quirks, TopicConfig};
 use crate::disk::{DiskOp, FileName};
-use crate::machine::{ConnectionId, Context, Instant, Now, Outbox, Output, ReplyTo, RequestId};
-use crate::protocol::{Acks, BatchBuilder, DeleteRecordsRequest, ErrorCode, ProduceRequest, Response};
+use crate::fixtures;
+use crate::machine::{Context, Instant, Now, Outbox, Output, ReplyTo, RequestId};
+use crate::protocol::{Acks, BatchBuilder, DeleteRecordsRequest, ErrorCode, Response};
 use crate::random::Random;
-use crate::replica::{PartitionState, Replicas};
+use crate::replica::Replicas;
 use crate::sorted::SortedMap;
-use crate::types::{BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch, Timestamp, TopicId, TopicPartition};
+use crate::types::{BrokerEpoch, NodeId, Timestamp, TopicId, TopicPartition};
 
-const CLIENT: ReplyTo = ReplyTo {
-    node: NodeId(9),
-    connection: ConnectionId::Inbound(1),
-    id: RequestId(1),
-};
+const CLIENT: ReplyTo = fixtures::reply_to(NodeId(9), 1, RequestId(1));
 
 fn partition(index: i32) -> TopicPartition {
     TopicPartition::new(TopicId(100), index)
@@ -40,13 +37,7 @@ fn outputs(partitions: i32, script: impl FnOnce(&mut Replicas, &mut Context<'_>)
         SortedMap::new(),
         &Bytes::new(),
     );
-    let state = PartitionState {
-        replicas: [broker, NodeId(2)].into(),
-        isr: [broker, NodeId(2)].into(),
-        leader: Some(broker),
-        leader_epoch: LeaderEpoch(0),
-        partition_epoch: PartitionEpoch(0),
-    };
+    let state = fixtures::partition_state(Some(broker), [broker, NodeId(2)].into(), [broker, NodeId(2)].into());
     let ctx = &mut Context::new(Now::at(now), &mut rng, &mut out);
     for index in 0..partitions {
         replicas.apply(ctx, partition(index), &TopicConfig::default(), state.clone());
@@ -93,12 +84,11 @@ fn only_the_removed_partition_of_a_waiting_produce_request_fails() {
     let mut batch = BatchBuilder::new();
     batch.push(Timestamp(0), None, None, &[]);
     let batch = batch.build();
-    let request = ProduceRequest {
-        acks: Acks::All,
-        timeout: Duration::from_secs(1),
-        partitions: (0..2).map(|index| (partition(index), batch.clone())).collect(),
-        transaction: None,
-    };
+    let request = fixtures::produce(
+        Acks::All,
+        Duration::from_secs(1),
+        (0..2).map(|index| (partition(index), batch.clone())).collect(),
+    );
     let outputs = outputs(2, |replicas, ctx| {
         replicas.on_produce(ctx, CLIENT, request);
         replicas.remove(ctx, partition(1));

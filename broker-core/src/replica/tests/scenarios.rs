@@ -8,21 +8,19 @@ use bytes::Bytes;
 
 use crate::config::{CleanupPolicy, Limit, NEVER};
 use crate::disk::DiskOp;
-use crate::machine::{Now, Outbox, Output, Peers, ReplyTo};
+use crate::fixtures;
+use crate::machine::{Now, Outbox, Output, Peers};
 use crate::protocol::record_batch::{CONTROL, HEADER_SIZE, TRANSACTIONAL};
 use crate::protocol::{
     Acks, AlterPartitionRequest, AlterPartitionResponse, AlterPartitionResult, BatchBuilder, FetchPartitionResponse,
-    FetchResponse, ProduceRequest, RecordBatch, Request,
+    FetchResponse, RecordBatch, Request,
 };
 use crate::random::Random;
 use crate::replica::*;
 use crate::sorted::{SortedMap, SortedSet};
-use crate::types::{PartitionEpoch, PartitionIndex, ProducerEpoch, ProducerId, Sequence, Timestamp};
+use crate::types::{ProducerEpoch, ProducerId, Sequence, Timestamp};
 
-pub(super) const TP: TopicPartition = TopicPartition {
-    topic: TopicId(100),
-    partition: PartitionIndex(0),
-};
+pub(super) const TP: TopicPartition = TopicPartition::new(TopicId(100), 0);
 pub(super) const CONTROLLER: NodeId = NodeId(0);
 const CLIENT: NodeId = NodeId(9);
 
@@ -56,13 +54,11 @@ impl Trio {
         let mut trio = Trio {
             now: Instant(0),
             brokers: brokers.into(),
-            state: PartitionState {
-                replicas: vec![NodeId(1), NodeId(2), NodeId(3)],
-                isr: vec![NodeId(1), NodeId(2), NodeId(3)],
-                leader: Some(NodeId(1)),
-                leader_epoch: LeaderEpoch(0),
-                partition_epoch: PartitionEpoch(0),
-            },
+            state: fixtures::partition_state(
+                Some(NodeId(1)),
+                vec![NodeId(1), NodeId(2), NodeId(3)],
+                vec![NodeId(1), NodeId(2), NodeId(3)],
+            ),
             config,
             cut: SortedSet::new(),
             disks_respond: true,
@@ -141,17 +137,8 @@ impl Trio {
     pub fn produce_batch(&mut self, broker: u32, acks: Acks, batch: RecordBatch) -> u64 {
         self.requests += 1;
         let number = self.requests;
-        let reply_to = ReplyTo {
-            node: CLIENT,
-            connection: ConnectionId::Inbound(1),
-            id: RequestId(number),
-        };
-        let request = ProduceRequest {
-            acks,
-            timeout: Duration::from_secs(30),
-            partitions: vec![(TP, batch)],
-            transaction: None,
-        };
+        let reply_to = fixtures::reply_to(CLIENT, 1, RequestId(number));
+        let request = fixtures::produce(acks, Duration::from_secs(30), vec![(TP, batch)]);
         self.with(broker, |replicas, ctx| {
             replicas.on_produce(ctx, reply_to, request);
         });
@@ -204,11 +191,7 @@ impl Trio {
             {
                 match body {
                     Request::Fetch(body) => {
-                        let reply_to = ReplyTo {
-                            node: from,
-                            connection: ConnectionId::Inbound(u64::from(from.0)),
-                            id,
-                        };
+                        let reply_to = fixtures::reply_to(from, u64::from(from.0), id);
                         let to = self.peers[&from].of(connection);
                         self.with(to.0, |replicas, ctx| replicas.on_fetch(ctx, reply_to, body));
                     }
@@ -557,10 +540,7 @@ fn batches_that_a_leader_must_not_take_are_refused() {
     );
 }
 
-const NEIGHBOUR: TopicPartition = TopicPartition {
-    topic: TP.topic,
-    partition: PartitionIndex(1),
-};
+const NEIGHBOUR: TopicPartition = TopicPartition::new(TP.topic, 1);
 
 /// Broker 2 follows two partitions of broker 1, and the test acts as broker 1.
 fn two_followed() -> Trio {

@@ -4,23 +4,17 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use crate::config::{Quirks, ReplicaSelector};
+use crate::fixtures;
 use crate::machine::{Now, Outbox, Output, ReplyTo};
 use crate::protocol::{
     Acks, BatchBuilder, FetchMetadata, FetchPartition, FetchPartitionResponse, FetchRequest, FetchResponse,
-    FetchingReplica, IsolationLevel, ProduceRequest, RecordBatch,
+    FetchingReplica, RecordBatch,
 };
 use crate::replica::*;
-use crate::types::{DirectoryId, PartitionEpoch, PartitionIndex, Timestamp};
+use crate::types::{DirectoryId, Timestamp};
 
-const ORDERS: TopicPartition = TopicPartition {
-    topic: TopicId(100),
-    partition: PartitionIndex(0),
-};
-const REPLY_TO: ReplyTo = ReplyTo {
-    node: NodeId(9),
-    connection: ConnectionId::Inbound(9),
-    id: RequestId(1),
-};
+const ORDERS: TopicPartition = TopicPartition::new(TopicId(100), 0);
+const REPLY_TO: ReplyTo = fixtures::reply_to(NodeId(9), 9, RequestId(1));
 
 /// A replica of a partition that broker 1 leads. Brokers 1 and 4 are in rack `a`, and 2 and 3 in rack `b`.
 struct Bench {
@@ -47,13 +41,11 @@ impl Bench {
         );
         let mut bench = Bench { replicas, out, rng };
         let brokers = [1, 2, 3, 4].map(NodeId);
-        let state = PartitionState {
-            replicas: brokers.into(),
-            isr: isr.iter().copied().map(NodeId).collect(),
-            leader: Some(NodeId(1)),
-            leader_epoch: LeaderEpoch(0),
-            partition_epoch: PartitionEpoch(0),
-        };
+        let state = fixtures::partition_state(
+            Some(NodeId(1)),
+            brokers.into(),
+            isr.iter().copied().map(NodeId).collect(),
+        );
         bench.with(|replicas, ctx| {
             replicas.set_registration(BrokerEpoch(1));
             replicas.set_racks(
@@ -85,21 +77,15 @@ impl Bench {
                 broker_epoch: Some(BrokerEpoch(1)),
                 directory: DirectoryId::FIRST,
             }),
-            metadata: FetchMetadata::NONE,
-            max_wait_ms: if follower.is_some() { 0 } else { 500 },
-            min_bytes: 1,
-            max_bytes: 1 << 20,
-            isolation: IsolationLevel::ReadUncommitted,
-            partitions: vec![FetchPartition {
-                partition: ORDERS,
-                current_leader_epoch: Some(LeaderEpoch(0)),
-                fetch_offset: Offset(offset),
-                last_fetched_epoch: None,
-                log_start_offset: Offset::ZERO,
-                max_bytes: 1 << 20,
-            }],
-            forgotten: [].into(),
             rack: rack.map(RackId::from),
+            ..fixtures::consumer_fetch(
+                FetchMetadata::NONE,
+                if follower.is_some() { 0 } else { 500 },
+                vec![FetchPartition {
+                    current_leader_epoch: Some(LeaderEpoch(0)),
+                    ..fixtures::fetch_partition(ORDERS, Offset(offset), 1 << 20)
+                }],
+            )
         };
         self.with(|replicas, ctx| replicas.on_fetch(ctx, REPLY_TO, request));
         response(self.outputs())
@@ -140,12 +126,7 @@ fn a_leader_chooses_the_most_caught_up_member_of_the_isr_in_the_consumers_rack()
     ] {
         let mut leader = Bench::new(1, isr, selector);
         for _ in 0..2 {
-            let request = ProduceRequest {
-                acks: Acks::Leader,
-                timeout: Duration::from_secs(1),
-                partitions: vec![(ORDERS, batch())],
-                transaction: None,
-            };
+            let request = fixtures::produce(Acks::Leader, Duration::from_secs(1), vec![(ORDERS, batch())]);
             leader.with(|replicas, ctx| replicas.on_produce(ctx, REPLY_TO, request));
         }
         for (follower, end) in [(2, ends[0]), (3, ends[1]), (4, 2)] {

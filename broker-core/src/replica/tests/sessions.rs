@@ -6,23 +6,19 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
+use crate::fixtures;
 use crate::machine::{Now, Outbox, Output, ReplyTo};
-use crate::protocol::{
-    Acks, BatchBuilder, FetchMetadata, FetchPartition, FetchRequest, FetchingReplica, IsolationLevel, ProduceRequest,
-};
+use crate::protocol::{Acks, BatchBuilder, FetchMetadata, FetchPartition, FetchRequest, FetchingReplica};
 use crate::random::Random;
 use crate::replica::*;
 use crate::sorted::SortedMap;
-use crate::types::{DirectoryId, PartitionEpoch, PartitionIndex, Timestamp};
+use crate::types::{DirectoryId, PartitionEpoch, Timestamp};
 
 const FOLLOWER: NodeId = NodeId(2);
 const CONSUMER: NodeId = NodeId(9);
 
 fn tp(partition: i32) -> TopicPartition {
-    TopicPartition {
-        topic: TopicId(100),
-        partition: PartitionIndex(partition),
-    }
+    TopicPartition::new(TopicId(100), partition)
 }
 
 /// Broker 1 leads three partitions. It may be the only replica, or have broker 2 as a follower in the ISR.
@@ -71,11 +67,9 @@ impl Bench {
     fn lead(&mut self, partition: i32, epoch: i32, replicas: &[u32]) {
         let replicas: Vec<NodeId> = replicas.iter().map(|id| NodeId(*id)).collect();
         let state = PartitionState {
-            isr: replicas.clone(),
-            replicas,
-            leader: Some(NodeId(1)),
             leader_epoch: LeaderEpoch(epoch),
             partition_epoch: PartitionEpoch(epoch),
+            ..fixtures::partition_state(Some(NodeId(1)), replicas.clone(), replicas)
         };
         self.with(|replicas, ctx| replicas.apply(ctx, tp(partition), &TopicConfig::default(), state));
     }
@@ -89,22 +83,17 @@ impl Bench {
         let mut batch = BatchBuilder::new();
         batch.push(Timestamp(1), None, Some(&[7; 100]), &[]);
         let reply_to = self.reply_to(NodeId(8));
-        let request = ProduceRequest {
-            acks: Acks::Leader,
-            timeout: Duration::from_secs(1),
-            partitions: vec![(tp(partition), batch.build())],
-            transaction: None,
-        };
+        let request = fixtures::produce(
+            Acks::Leader,
+            Duration::from_secs(1),
+            vec![(tp(partition), batch.build())],
+        );
         self.with(|replicas, ctx| replicas.on_produce(ctx, reply_to, request));
     }
 
     fn reply_to(&mut self, node: NodeId) -> ReplyTo {
         self.requests += 1;
-        ReplyTo {
-            node,
-            connection: ConnectionId::Inbound(u64::from(node.0)),
-            id: RequestId(self.requests),
-        }
+        fixtures::reply_to(node, u64::from(node.0), RequestId(self.requests))
     }
 
     /// Sends a fetch, and returns the immediate responses.
@@ -128,12 +117,9 @@ impl Bench {
     ) -> Vec<Reply> {
         let is_replica = reader == FOLLOWER;
         let of = |(partition, offset): &(i32, i64)| FetchPartition {
-            partition: tp(*partition),
             current_leader_epoch: Some(LeaderEpoch(0)),
-            fetch_offset: Offset(*offset),
-            last_fetched_epoch: None,
             log_start_offset: Offset(-1),
-            max_bytes: 1 << 20,
+            ..fixtures::fetch_partition(tp(*partition), Offset(*offset), 1 << 20)
         };
         let request = FetchRequest {
             replica: is_replica.then_some(FetchingReplica {
@@ -141,14 +127,13 @@ impl Bench {
                 broker_epoch: Some(BrokerEpoch(2)),
                 directory: DirectoryId::FIRST,
             }),
-            metadata: FetchMetadata { session_id, epoch },
-            max_wait_ms: 500,
             min_bytes,
-            max_bytes: 1 << 20,
-            isolation: IsolationLevel::ReadUncommitted,
-            partitions: requested.iter().map(of).collect(),
             forgotten: forgotten.iter().map(|partition| tp(*partition)).collect(),
-            rack: None,
+            ..fixtures::consumer_fetch(
+                FetchMetadata { session_id, epoch },
+                500,
+                requested.iter().map(of).collect(),
+            )
         };
         let reply_to = self.reply_to(reader);
         self.with(|replicas, ctx| replicas.on_fetch(ctx, reply_to, request));
@@ -343,11 +328,8 @@ fn a_follower_comes_back_without_news() {
     bench.fetch(FOLLOWER, (session, 1), &[], &[]);
     bench.pass(WAIT);
     let state = PartitionState {
-        replicas: vec![NodeId(1), FOLLOWER],
-        isr: vec![NodeId(1)],
-        leader: Some(NodeId(1)),
-        leader_epoch: LeaderEpoch(0),
         partition_epoch: PartitionEpoch(7),
+        ..fixtures::partition_state(Some(NodeId(1)), vec![NodeId(1), FOLLOWER], vec![NodeId(1)])
     };
     bench.with(|replicas, ctx| {
         replicas.set_unfenced(ctx, [(NodeId(1), BrokerEpoch(1))].into());

@@ -4,13 +4,14 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use super::offsets::{SingleBroker, TP};
+use crate::fixtures;
 use crate::protocol::{
-    Acks, BatchBuilder, DescribeProducersRequest, EndTxnMarker, FetchMetadata, FetchPartition, FetchRequest,
-    FetchingReplica, IsolationLevel, ListOffsetsRequest, OffsetSpec, ProduceRequest, ProduceTransaction, RecordBatch,
+    Acks, BatchBuilder, DescribeProducersRequest, EndTxnMarker, FetchMetadata, FetchRequest, FetchingReplica,
+    IsolationLevel, ListOffsetsRequest, OffsetSpec, ProduceRequest, ProduceTransaction, RecordBatch,
 };
 use crate::replica::*;
 use crate::types::TransactionVersion::{self, V1, V2};
-use crate::types::{DirectoryId, PartitionEpoch, ProducerEpoch, ProducerId, Sequence, Timestamp};
+use crate::types::{PartitionEpoch, ProducerEpoch, ProducerId, Sequence, Timestamp};
 
 fn data(id: i64) -> RecordBatch {
     let mut builder = BatchBuilder::new();
@@ -45,13 +46,15 @@ fn fetched(response: Option<Response>) -> Option<Fetched> {
 impl SingleBroker {
     fn send(&mut self, version: TransactionVersion, batches: &[RecordBatch]) -> Option<ErrorCode> {
         let request = ProduceRequest {
-            acks: Acks::Leader,
-            timeout: Duration::ZERO,
-            partitions: batches.iter().map(|batch| (TP, batch.clone())).collect(),
             transaction: Some(ProduceTransaction {
                 transactional_id: "job".into(),
                 transaction_version: version,
             }),
+            ..fixtures::produce(
+                Acks::Leader,
+                Duration::ZERO,
+                batches.iter().map(|batch| (TP, batch.clone())).collect(),
+            )
         };
         error_of(
             self.call(|replicas, ctx| replicas.on_produce(ctx, SingleBroker::reply_to(), request))
@@ -95,20 +98,11 @@ impl SingleBroker {
         let request = FetchRequest {
             replica,
             isolation,
-            max_wait_ms: 500,
-            min_bytes: 1,
-            max_bytes: 1 << 20,
-            metadata: FetchMetadata::INITIAL,
-            partitions: vec![FetchPartition {
-                partition: TP,
-                current_leader_epoch: None,
-                fetch_offset: Offset(from),
-                last_fetched_epoch: None,
-                log_start_offset: Offset(0),
-                max_bytes: 1 << 20,
-            }],
-            forgotten: [].into(),
-            rack: None,
+            ..fixtures::consumer_fetch(
+                FetchMetadata::INITIAL,
+                500,
+                vec![fixtures::fetch_partition(TP, Offset(from), 1 << 20)],
+            )
         };
         fetched(
             self.call(|replicas, ctx| replicas.on_fetch(ctx, SingleBroker::reply_to(), request))
@@ -134,11 +128,13 @@ impl SingleBroker {
 
     fn replicate(&mut self, leader: u32, isr: &[u32], epoch: i32) {
         let state = PartitionState {
-            replicas: vec![NodeId(1), NodeId(2)],
-            isr: isr.iter().map(|id| NodeId(*id)).collect(),
-            leader: Some(NodeId(leader)),
             leader_epoch: LeaderEpoch(epoch),
             partition_epoch: PartitionEpoch(epoch),
+            ..fixtures::partition_state(
+                Some(NodeId(leader)),
+                vec![NodeId(1), NodeId(2)],
+                isr.iter().map(|id| NodeId(*id)).collect(),
+            )
         };
         self.call(|replicas, ctx| replicas.apply(ctx, TP, &TopicConfig::default(), state));
     }
@@ -256,11 +252,7 @@ fn read_committed_stops_at_the_last_stable_offset() {
 
 #[test]
 fn a_marker_counts_once_it_is_replicated() {
-    let follower = Some(FetchingReplica {
-        id: NodeId(2),
-        broker_epoch: Some(BrokerEpoch(2)),
-        directory: DirectoryId::FIRST,
-    });
+    let follower = Some(fixtures::replica(NodeId(2), Some(BrokerEpoch(2))));
     let mut alone = SingleBroker::new(1 << 20);
     alone.open(1);
     alone.replicate(1, &[1, 2], 1);

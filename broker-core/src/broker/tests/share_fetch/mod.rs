@@ -8,6 +8,7 @@ use alloc::string::ToString;
 
 use super::*;
 use crate::config::{AcquireMode, ConfigChange, KafkaVersion};
+use crate::fixtures;
 use crate::protocol::AcknowledgeType::{Accept, Reject, Release, Renew};
 use crate::protocol::*;
 use crate::trace::{RecordCause, SharePartitionChange};
@@ -64,23 +65,14 @@ impl Queue {
 
     fn configure(&mut self, resource: ConfigResource, name: &str, configs: &[(&str, &str)]) {
         let change = |&(key, value): &(&str, &str)| (key.into(), ConfigChange::Set(value.into()));
-        let request = IncrementalAlterConfigsRequest {
-            resource,
-            topic: name.into(),
-            replaces_all: false,
-            changes: configs.iter().map(change).collect(),
-            validate_only: false,
-        };
+        let request = fixtures::alter_configs(resource, name.into(), configs.iter().map(change).collect());
         assert_eq!(self.cluster.request(self.leader, request).errors(), []);
         self.cluster.pass(SECOND);
     }
 
     /// The first partition of a topic, and its leader.
     fn locate(&mut self, topic: &str) -> (TopicPartition, u32) {
-        let request = MetadataRequest {
-            topics: Some([topic.into()].into()),
-            allow_auto_topic_creation: false,
-        };
+        let request = fixtures::metadata(Some([topic.into()].into()));
         let response: MetadataResponse = self.call(100, request);
         let topic = &response.topics[0];
         (
@@ -109,10 +101,8 @@ impl Queue {
 
     fn append(&mut self, batch: RecordBatch, transaction: Option<ProduceTransaction>) {
         let request = ProduceRequest {
-            acks: Acks::All,
-            timeout: 30 * SECOND,
-            partitions: [(self.jobs, batch)].into(),
             transaction,
+            ..fixtures::produce(Acks::All, 30 * SECOND, [(self.jobs, batch)].into())
         };
         assert_eq!(self.cluster.request(self.leader, request).errors(), []);
     }

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::config::{EntityName, QuotaEntity, QuotaKind};
+use crate::fixtures;
 
 #[test]
 fn requests_outside_their_session_are_refused() {
@@ -86,10 +87,8 @@ fn the_record_limit_spans_the_partitions_of_a_session() {
     let first = queue.jobs;
     let second = TopicPartition::new(first.topic, 1);
     let grow = CreatePartitionsRequest {
-        topic: "jobs".into(),
-        count: 2,
         assignments: [[0, 1, 2].map(|step| NodeId((queue.leader - 1 + step) % 3 + 1)).into()].into(),
-        validate_only: false,
+        ..fixtures::create_partitions("jobs".into(), 2)
     };
     assert_eq!(queue.cluster.request(1, grow).errors(), []);
     queue.cluster.pass(SECOND);

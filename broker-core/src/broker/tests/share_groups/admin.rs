@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::config::ConfigChange;
+use crate::fixtures;
 use crate::protocol::arbitrary::Arbitrary;
 use crate::protocol::*;
 
@@ -39,12 +40,7 @@ fn offsets_are_described_with_their_lag_and_changed_only_in_an_empty_group() {
     for _ in 0..10 {
         batch.push(crate::types::Timestamp(0), None, None, &[]);
     }
-    let produce = ProduceRequest {
-        acks: Acks::All,
-        timeout: SECOND,
-        partitions: [(bench.jobs, batch.build())].into(),
-        transaction: None,
-    };
+    let produce = fixtures::produce(Acks::All, SECOND, [(bench.jobs, batch.build())].into());
     // Produce to every broker; only the leader accepts the batch.
     for broker in BROKERS {
         bench.cluster.request(broker, produce.clone());
@@ -85,15 +81,12 @@ fn an_id_belongs_to_one_type_of_group_until_that_is_deleted() {
     bench.heartbeat("a", -1, None).unwrap();
     assert_eq!(bench.listed(), [("Empty", true)]);
     assert_eq!(bench.request(commit.clone()).errors(), [ErrorCode::GroupIdNotFound]);
-    let join = JoinGroupRequest {
-        group: GROUP.into(),
-        session_timeout: SESSION,
-        rebalance_timeout: SESSION,
-        member: None,
-        instance: None,
-        protocol_type: "consumer".into(),
-        protocols: [("range".into(), bytes::Bytes::new())].into(),
-    };
+    let join = fixtures::join_group(
+        GROUP.into(),
+        SESSION,
+        SESSION,
+        [("range".into(), bytes::Bytes::new())].into(),
+    );
     assert_eq!(bench.request(join).errors(), [ErrorCode::InconsistentGroupProtocol]);
 
     // A deletion that has failed halfway can be repeated.
@@ -117,15 +110,13 @@ fn a_groups_configs_apply_from_its_next_heartbeat() {
         ("share.heartbeat.interval.ms", "7000"),
         ("share.session.timeout.ms", "45000"),
     ];
-    let request = IncrementalAlterConfigsRequest {
-        resource: ConfigResource::Group,
-        topic: GROUP.into(),
-        replaces_all: false,
-        changes: changes
+    let request = fixtures::alter_configs(
+        ConfigResource::Group,
+        GROUP.into(),
+        changes
             .map(|(key, text)| (key.into(), ConfigChange::Set(text.into())))
             .into(),
-        validate_only: false,
-    };
+    );
     assert_eq!(bench.request(request).errors(), []);
     bench.cluster.pass(SECOND);
     let response: ShareGroupHeartbeatResponse = bench.request(heartbeat("a", 3, None)).try_into().unwrap();

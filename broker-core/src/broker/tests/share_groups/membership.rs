@@ -1,7 +1,8 @@
 //! Heartbeats, sessions, and the initialization of state.
 
 use super::*;
-use crate::protocol::{ApiKey, Compacted, CreatePartitionsRequest};
+use crate::fixtures;
+use crate::protocol::{ApiKey, Compacted};
 
 #[test]
 fn heartbeats_are_judged_by_membership_and_epoch() {
@@ -82,12 +83,7 @@ fn an_added_partition_starts_at_zero_and_a_new_topic_by_the_reset_policy() {
             added_partition_starts_at_end: has_quirk,
             ..Quirks::NONE
         });
-        let request = CreatePartitionsRequest {
-            topic: TOPIC.into(),
-            count: 2,
-            assignments: Vec::new(),
-            validate_only: false,
-        };
+        let request = fixtures::create_partitions(TOPIC.into(), 2);
         assert_eq!(bench.request(request).errors(), []);
         let other = bench.subscribe_to("other");
         let added = TopicPartition::new(bench.jobs.topic, 1);

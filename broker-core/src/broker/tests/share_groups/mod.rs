@@ -7,7 +7,7 @@ mod state;
 use super::*;
 use crate::config::KafkaVersion;
 use crate::protocol::{
-    DeleteTopicsRequest, ReadShareGroupStateRequest, ReadShareGroupStateResponse, RecordState,
+    DeleteTopicsRequest, FindCoordinatorResponse, ReadShareGroupStateRequest, ReadShareGroupStateResponse, RecordState,
     ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse, ShareState, StateBatch, TopicReference,
     WriteShareGroupStateRequest,
 };
@@ -55,10 +55,8 @@ impl Bench {
 
     fn coordinator(&mut self, lookup: FindCoordinatorRequest) -> u32 {
         let live = BROKERS.into_iter().find(|id| self.cluster.nodes[id].machine.is_some());
-        match self.cluster.request(live.unwrap(), lookup) {
-            Response::FindCoordinator(body) => body.coordinator.unwrap().0.0,
-            other => panic!("{other:?}"),
-        }
+        let body = FindCoordinatorResponse::try_from(self.cluster.request(live.unwrap(), lookup)).unwrap();
+        body.coordinator.unwrap().0.0
     }
 
     fn group_coordinator(&mut self) -> u32 {

@@ -5,9 +5,10 @@ use core::cell::Cell;
 
 use super::*;
 use crate::config::{ConfigChange, KafkaVersion};
+use crate::fixtures;
 use crate::protocol::{
-    ApiKey, ConfigResource, DeleteTopicsRequest, ElectLeadersRequest, IncrementalAlterConfigsRequest,
-    ListTransactionsRequest, TopicReference,
+    ApiKey, ConfigResource, DeleteTopicsRequest, ElectLeadersRequest, ListTransactionsRequest,
+    ListTransactionsResponse, TopicReference,
 };
 use crate::trace::TransactionPhase;
 use crate::types::TopicId;
@@ -33,13 +34,11 @@ impl Producer {
     }
 
     fn configure_log(&mut self, key: &str, value: &str) {
-        let request = IncrementalAlterConfigsRequest {
-            resource: ConfigResource::Topic,
-            topic: TopicName::TRANSACTION_STATE.into(),
-            replaces_all: false,
-            changes: [(key.into(), ConfigChange::Set(value.into()))].into(),
-            validate_only: false,
-        };
+        let request = fixtures::alter_configs(
+            ConfigResource::Topic,
+            TopicName::TRANSACTION_STATE.into(),
+            [(key.into(), ConfigChange::Set(value.into()))].into(),
+        );
         assert_eq!(self.request(request).errors(), []);
         self.cluster.pass(SECOND);
     }
@@ -178,9 +177,8 @@ fn an_open_transaction_times_out_and_an_idle_id_expires() {
     assert_eq!(producer.state(), Ok(Ongoing));
     for (seconds, count) in [(18, 1), (20, 0)] {
         let duration_filter = Some(seconds * SECOND);
-        let Response::ListTransactions(body) = producer.request(ListTransactionsRequest { duration_filter }) else {
-            panic!("another response")
-        };
+        let body =
+            ListTransactionsResponse::try_from(producer.request(ListTransactionsRequest { duration_filter })).unwrap();
         assert_eq!(body.transactions.len(), count, "older than {seconds} s");
     }
     producer.cluster.pass(12 * SECOND);

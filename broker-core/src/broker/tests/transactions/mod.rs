@@ -5,9 +5,11 @@ mod offsets;
 mod timers;
 
 use super::*;
+use crate::fixtures;
 use crate::protocol::{
-    Acks, AddPartitionsToTxnRequest, AddPartitionsToTxnTransaction, BatchBuilder, DescribeTransactionsRequest,
-    EndTxnMarker, EndTxnRequest, InitProducerIdRequest, MetadataRequest, ProduceRequest, ProduceTransaction,
+    Acks, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTransaction, BatchBuilder,
+    DescribeTransactionsRequest, DescribeTransactionsResponse, EndTxnMarker, EndTxnRequest, EndTxnResponse,
+    InitProducerIdRequest, MetadataResponse, ProduceRequest, ProduceResponse, ProduceTransaction,
 };
 use crate::types::{
     ProducerEpoch, ProducerId, Sequence, Timestamp, TransactionResult, TransactionState, TransactionVersion,
@@ -118,22 +120,15 @@ impl Producer {
 
     /// The result for each partition of each transaction.
     fn add_all(&mut self, request: AddPartitionsToTxnRequest) -> Vec<ErrorCode> {
-        let Response::AddPartitionsToTxn(body) = self.request(request) else {
-            panic!("another response")
-        };
+        let body = AddPartitionsToTxnResponse::try_from(self.request(request)).unwrap();
         let results = body.transactions.into_iter().flat_map(|(_, results)| results);
         results.map(|(_, error)| error).collect()
     }
 
     fn leader(&mut self) -> u32 {
-        let request = MetadataRequest {
-            topics: Some(["orders".into()].into()),
-            allow_auto_topic_creation: false,
-        };
-        match self.request(request) {
-            Response::Metadata(body) => body.topics[0].partitions[0].leader.unwrap().0,
-            other => panic!("{other:?}"),
-        }
+        let request = fixtures::metadata(Some(["orders".into()].into()));
+        let body = MetadataResponse::try_from(self.request(request)).unwrap();
+        body.topics[0].partitions[0].leader.unwrap().0
     }
 
     /// A request with the first batch of an epoch.
@@ -142,23 +137,23 @@ impl Producer {
         builder.push(Timestamp(0), None, Some(b"order"), &[]);
         let batch = builder.build().with_producer(self.id, self.epoch, Sequence(0));
         ProduceRequest {
-            acks: Acks::All,
-            timeout: 30 * SECOND,
-            partitions: [(self.orders, batch.into_transactional())].into(),
             transaction: Some(ProduceTransaction {
                 transactional_id: ID.into(),
                 transaction_version: self.version,
             }),
+            ..fixtures::produce(
+                Acks::All,
+                30 * SECOND,
+                [(self.orders, batch.into_transactional())].into(),
+            )
         }
     }
 
     fn produce(&mut self) -> ErrorCode {
         let request = self.produce_request();
         let leader = self.leader();
-        match self.cluster.request(leader, request) {
-            Response::Produce(body) => body.partitions[0].error,
-            other => panic!("{other:?}"),
-        }
+        let body = ProduceResponse::try_from(self.cluster.request(leader, request)).unwrap();
+        body.partitions[0].error
     }
 
     fn end(&mut self, result: TransactionResult) -> ErrorCode {
@@ -169,9 +164,7 @@ impl Producer {
             result,
             transaction_version: self.version,
         };
-        let Response::EndTxn(body) = self.request(request) else {
-            panic!("another response")
-        };
+        let body = EndTxnResponse::try_from(self.request(request)).unwrap();
         if body.producer_id != ProducerId::NONE {
             (self.id, self.epoch) = (body.producer_id, body.producer_epoch);
         }
@@ -180,10 +173,10 @@ impl Producer {
 
     fn state(&mut self) -> Result<TransactionState, ErrorCode> {
         let transactional_id = ID.into();
-        match self.request(DescribeTransactionsRequest { transactional_id }) {
-            Response::DescribeTransactions(body) => body.transaction.map(|transaction| transaction.state),
-            other => panic!("{other:?}"),
-        }
+        let body =
+            DescribeTransactionsResponse::try_from(self.request(DescribeTransactionsRequest { transactional_id }))
+                .unwrap();
+        body.transaction.map(|transaction| transaction.state)
     }
 
     fn wait_for(&mut self, state: TransactionState) {

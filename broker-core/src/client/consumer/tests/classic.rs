@@ -5,6 +5,7 @@ use alloc::string::ToString;
 use super::groups::*;
 use super::*;
 use crate::config::GroupProtocol;
+use crate::fixtures;
 use crate::machine::CloseReason;
 use crate::protocol::consumer_protocol::Subscription;
 use crate::protocol::{
@@ -84,8 +85,7 @@ fn a_committed_position_that_was_cut_is_found_by_validation() {
         ..OffsetAndMetadata::at(Offset(5))
     };
     bench.coordinator.stored.insert(tp(0), stored);
-    bench.consumer.subscribe(bench.now(), vec!["t".into()]);
-    bench.settle();
+    bench.subscribe_and_settle();
     bench.poll();
     assert_eq!(bench.take()[0], "2@1", "the log of epoch 0 ends at 2");
 }
@@ -126,12 +126,10 @@ fn an_eager_member_gives_up_everything_before_it_joins_again() {
     let mut bench = Bench::member(config(), 2);
     bench.logs[0].append(1);
     bench.coordinator.fails = Some((ApiKey::Heartbeat, ErrorCode::RebalanceInProgress));
-    bench.pass(ms(3_000));
-    bench.settle();
+    bench.pass_and_settle(ms(3_000));
     assert!(!bench.consumer.has_records());
     // The consumer stays a member while its application is busy.
-    bench.pass(ms(3_000));
-    bench.settle();
+    bench.pass_and_settle(ms(3_000));
     assert_eq!(bench.coordinator.kinds(), [ApiKey::Heartbeat, ApiKey::Heartbeat]);
     assert_eq!(bench.poll(), [revoked(0..2), assigned(0..2)]);
     let kinds = bench.coordinator.kinds();
@@ -148,8 +146,7 @@ fn an_eager_member_gives_up_everything_before_it_joins_again() {
     assert_eq!(announced, [("revoked", 1), ("assigned", 2)]);
     // The earlier fetch is still in flight, so drop its connection.
     bench.lose(1);
-    bench.pass(ms(100));
-    bench.settle();
+    bench.pass_and_settle(ms(100));
     assert_eq!(bench.take(), ["0@0"]);
 }
 
@@ -160,8 +157,7 @@ fn a_cooperative_member_releases_only_what_goes_and_joins_again() {
     bench.logs[1].append(1);
     bench.coordinator.fails = Some((ApiKey::Heartbeat, ErrorCode::RebalanceInProgress));
     let sent = bench.next(ApiKey::JoinGroup, ms(3_000));
-    let body = bench.serve(&sent);
-    bench.respond(&sent, body);
+    bench.serve_and_respond(&sent);
     let sent = bench.next(ApiKey::SyncGroup, ms(0));
     let response = SyncGroupResponse {
         error: ErrorCode::None,
@@ -206,31 +202,26 @@ fn every_error_of_a_join() {
         let mut bench = Bench::with(config(), 1);
         bench.consumer.subscribe(bench.now(), vec!["t".into()]);
         let sent = bench.next(ApiKey::JoinGroup, ms(0));
-        let body = bench.serve(&sent);
-        bench.respond(&sent, body);
+        bench.serve_and_respond(&sent);
         bench.coordinator.fails = Some((ApiKey::JoinGroup, error));
         let sent = bench.next(ApiKey::JoinGroup, ms(0));
         assert_eq!(join(&sent).member, Some(me()));
-        let body = bench.serve(&sent);
-        bench.respond(&sent, body);
+        bench.serve_and_respond(&sent);
         bench.coordinator.requests.clear();
         let Some(kind) = next else {
-            bench.pass(ms(10_000));
-            bench.settle();
+            bench.pass_and_settle(ms(10_000));
             assert_eq!(bench.coordinator.kinds(), [], "{error:?}");
             assert_eq!(bench.notices(), [ConsumerNotice::GroupFailed(error)]);
             continue;
         };
         if kind == ApiKey::FindCoordinator {
             let sent = bench.next(kind, ms(1_000));
-            let body = bench.serve(&sent);
-            bench.respond(&sent, body);
+            bench.serve_and_respond(&sent);
         }
         let sent = bench.next(ApiKey::JoinGroup, ms(1_000));
         assert_eq!(join(&sent).member.is_some(), keeps_id, "{error:?}");
         assert_eq!(bench.notices(), [], "{error:?}");
-        let body = bench.serve(&sent);
-        bench.respond(&sent, body);
+        bench.serve_and_respond(&sent);
         bench.settle();
         assert_eq!(bench.poll(), [assigned(0..1)], "{error:?}");
     }
@@ -254,8 +245,7 @@ fn every_error_of_a_sync() {
         bench.consumer.subscribe(bench.now(), vec!["t".into()]);
         bench.coordinator.fails = Some((ApiKey::SyncGroup, error));
         let sent = bench.next(ApiKey::SyncGroup, ms(0));
-        let body = bench.serve(&sent);
-        bench.respond(&sent, body);
+        bench.serve_and_respond(&sent);
         if joins {
             let sent = bench.next(ApiKey::JoinGroup, ms(1_000));
             assert_eq!(join(&sent).member.is_some(), keeps_id, "{error:?}");
@@ -286,8 +276,7 @@ fn every_error_of_a_heartbeat() {
     for (error, next, heard) in rows {
         let mut bench = Bench::member(config(), 1);
         bench.coordinator.fails = Some((ApiKey::Heartbeat, error));
-        bench.pass(ms(3_000));
-        bench.settle();
+        bench.pass_and_settle(ms(3_000));
         bench.coordinator.requests.remove(0);
         assert_eq!(bench.poll(), heard, "{error:?}");
         if error == E::FencedInstanceId {
@@ -295,8 +284,7 @@ fn every_error_of_a_heartbeat() {
             assert_eq!(bench.consumer.group_metadata(), None);
             continue;
         }
-        bench.pass(ms(3_000));
-        bench.settle();
+        bench.pass_and_settle(ms(3_000));
         assert_eq!(bench.coordinator.kinds().first(), Some(&next), "{error:?}");
         assert_eq!(bench.consumer.assignment(), ids([0]), "{error:?}");
     }
@@ -306,8 +294,7 @@ fn every_error_of_a_heartbeat() {
 fn heartbeats_go_on_without_the_application() {
     let mut bench = Bench::member(config(), 1);
     for _ in 0..10 {
-        bench.pass(ms(3_000));
-        bench.settle();
+        bench.pass_and_settle(ms(3_000));
     }
     assert_eq!(bench.coordinator.kinds(), [ApiKey::Heartbeat; 10]);
 }
@@ -335,8 +322,7 @@ fn a_coordinator_that_is_silent_for_the_session_is_looked_for_again() {
 fn no_fetch_stands_between_a_member_and_its_coordinator() {
     let mut bench = Bench::with(config(), 1);
     bench.logs[0].leader = Some(2);
-    bench.consumer.subscribe(bench.now(), vec!["t".into()]);
-    bench.settle();
+    bench.subscribe_and_settle();
     bench.consumer.rebalance_done(bench.now());
     let [fetch] = &bench.settle()[..] else {
         panic!("one fetch waits for records")
@@ -379,8 +365,7 @@ fn a_lost_connection_to_the_coordinator_is_no_loss() {
     let mut bench = Bench::member(config(), 1);
     bench.coordinator.node = 1;
     bench.lose(2);
-    bench.pass(ms(3_500));
-    bench.settle();
+    bench.pass_and_settle(ms(3_500));
     let kinds = bench.coordinator.kinds();
     assert_eq!(kinds, [ApiKey::FindCoordinator, ApiKey::Heartbeat]);
     assert_eq!(bench.poll(), []);
@@ -394,20 +379,16 @@ fn an_application_that_does_not_poll_leaves_and_comes_back() {
         ..config()
     };
     let mut bench = Bench::member(config, 1);
-    bench.pass(ms(9_000));
-    bench.settle();
+    bench.pass_and_settle(ms(9_000));
     bench.poll();
     bench.coordinator.requests.clear();
-    bench.pass(ms(9_999));
-    bench.settle();
+    bench.pass_and_settle(ms(9_999));
     assert!(bench.coordinator.kinds().iter().all(|kind| *kind == ApiKey::Heartbeat));
-    bench.pass(ms(1));
-    bench.settle();
+    bench.pass_and_settle(ms(1));
     assert_eq!(bench.coordinator.kinds(), [ApiKey::LeaveGroup]);
     let lost_event = |event: &Event| matches!(event, Event::PartitionsLost(_));
     assert!(bench.events.iter().any(lost_event), "the member knows it at once");
-    bench.pass(ms(60_000));
-    bench.settle();
+    bench.pass_and_settle(ms(60_000));
     assert_eq!(bench.coordinator.kinds(), [], "nothing until the application polls");
     assert_eq!(bench.poll(), [lost([0]), assigned([0])]);
 }
@@ -418,8 +399,7 @@ fn a_leader_calls_for_another_assignment_when_a_topic_grows() {
     let log = bench.logs[0].clone();
     bench.logs.push(log);
     for _ in 0..100 {
-        bench.pass(ms(3_000));
-        bench.settle();
+        bench.pass_and_settle(ms(3_000));
         bench.consumer.polled(bench.now());
     }
     assert_eq!(bench.poll(), [revoked([0]), assigned([0, 1])]);
@@ -431,12 +411,9 @@ fn a_static_leader_that_comes_back_assigns_nothing_until_a_topic_grows() {
     let mut bench = Bench::with(config(), 1);
     bench.consumer.subscribe(bench.now(), vec!["t".into()]);
     let sent = bench.next(ApiKey::JoinGroup, ms(0));
-    let body = bench.serve(&sent);
-    bench.respond(&sent, body);
+    bench.serve_and_respond(&sent);
     let sent = bench.next(ApiKey::JoinGroup, ms(0));
-    let Response::JoinGroup(response) = bench.serve(&sent) else {
-        panic!("an answer to a join")
-    };
+    let response = JoinGroupResponse::try_from(bench.serve(&sent)).unwrap();
     let response = JoinGroupResponse {
         skip_assignment: true,
         ..response
@@ -455,8 +432,7 @@ fn a_static_leader_that_comes_back_assigns_nothing_until_a_topic_grows() {
     let log = bench.logs[0].clone();
     bench.logs.push(log);
     for _ in 0..100 {
-        bench.pass(ms(3_000));
-        bench.settle();
+        bench.pass_and_settle(ms(3_000));
         bench.consumer.polled(bench.now());
     }
     assert_eq!(bench.poll(), [assigned([0]), revoked([0]), assigned([0, 1])]);
@@ -465,12 +441,7 @@ fn a_static_leader_that_comes_back_assigns_nothing_until_a_topic_grows() {
 #[test]
 fn a_leader_waits_for_the_metadata_of_topics_that_others_subscribe_to() {
     let mut bench = Bench::with(config(), 2);
-    let theirs = Subscription {
-        topics: vec!["u".into()],
-        user_data: None,
-        owned: Vec::new(),
-        generation: GroupEpoch::NONE,
-    };
+    let theirs = fixtures::subscription(vec!["u".into()]);
     bench.coordinator.others = vec![JoinGroupMember {
         member: MemberId::from("other"),
         instance: None,
@@ -478,11 +449,9 @@ fn a_leader_waits_for_the_metadata_of_topics_that_others_subscribe_to() {
     }];
     bench.consumer.subscribe(bench.now(), vec!["t".into()]);
     let sent = bench.next(ApiKey::JoinGroup, ms(0));
-    let body = bench.serve(&sent);
-    bench.respond(&sent, body);
+    bench.serve_and_respond(&sent);
     let sent = bench.next(ApiKey::JoinGroup, ms(0));
-    let body = bench.serve(&sent);
-    bench.respond(&sent, body);
+    bench.serve_and_respond(&sent);
     let sent = bench.next(ApiKey::Metadata, ms(0));
     match &sent.body {
         Request::Metadata(request) => assert_eq!(request.topics.as_ref().unwrap().len(), 2),
@@ -511,17 +480,13 @@ fn a_follower_takes_what_it_is_given() {
     let mut bench = Bench::with(config(), 3);
     bench.consumer.subscribe(bench.now(), vec!["t".into()]);
     let sent = bench.next(ApiKey::JoinGroup, ms(0));
-    let body = bench.serve(&sent);
-    bench.respond(&sent, body);
+    bench.serve_and_respond(&sent);
     let sent = bench.next(ApiKey::JoinGroup, ms(0));
     let response = JoinGroupResponse {
-        error: ErrorCode::None,
         generation: GroupEpoch(7),
         protocol: Some("range".into()),
         leader: Some(MemberId::from("other")),
-        member: Some(me()),
-        members: Vec::new(),
-        skip_assignment: false,
+        ..fixtures::join_response(ErrorCode::None, Some(me()))
     };
     bench.respond(&sent, response.into());
     let sent = bench.next(ApiKey::SyncGroup, ms(0));
@@ -578,8 +543,7 @@ fn a_static_member_joins_without_being_asked_for_an_id() {
         ..config()
     };
     let mut bench = Bench::with(config, 1);
-    bench.consumer.subscribe(bench.now(), vec!["t".into()]);
-    bench.settle();
+    bench.subscribe_and_settle();
     use ApiKey as A;
     assert_eq!(
         bench.coordinator.kinds(),
@@ -631,8 +595,7 @@ fn a_pattern_is_matched_against_the_topics_that_there_are() {
 
     // A new matching topic appears in the next metadata.
     bench.others.push("later-1".into());
-    bench.pass(ms(1_000));
-    bench.settle();
+    bench.pass_and_settle(ms(1_000));
     assert_eq!(bench.poll()[0], revoked(0..1), "an eager member joins with nothing");
     assert_eq!(joined(&mut bench), [["later-1".into(), "t".into()]]);
     assert_eq!(bench.consumer.assignment().len(), 2);
@@ -662,8 +625,7 @@ fn paused_partitions_are_not_fetched_and_keep_their_records() {
     bench.logs[0].append(2);
     bench.pass(ms(500));
     bench.lose(1);
-    bench.pass(ms(200));
-    bench.settle();
+    bench.pass_and_settle(ms(200));
     bench.consumer.pause(bench.now(), &ids([0]));
     assert!(!bench.consumer.has_records());
     assert_eq!(bench.consumer.position(tp(0)), Some(Offset(0)));

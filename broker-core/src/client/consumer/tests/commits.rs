@@ -29,8 +29,7 @@ fn commit(sent: &Sent) -> &OffsetCommitRequest {
 fn reader(config: ConsumerConfig, read: usize) -> Bench {
     let mut bench = Bench::with(config, 1);
     bench.logs[0].append(3);
-    bench.consumer.subscribe(bench.now(), vec!["t".into()]);
-    bench.settle();
+    bench.subscribe_and_settle();
     bench.poll();
     for _ in 0..read {
         bench.consumer.polled(bench.now());
@@ -63,8 +62,7 @@ fn a_commit_carries_positions_epochs_and_the_generation() {
         ..OffsetAndMetadata::at(Offset(2))
     };
     assert_eq!(request.partitions, [(tp(0), position)]);
-    let body = bench.serve(&sent);
-    bench.respond(&sent, body);
+    bench.serve_and_respond(&sent);
     let offsets = vec![(tp(0), Offset(2))];
     let error = ErrorCode::None;
     let sent = ConsumerNotice::CommitSent {
@@ -108,10 +106,8 @@ fn every_error_of_a_commit() {
         let failed = completed(&mut bench);
         if is_retried {
             assert_eq!(failed, [], "{error:?}");
-            bench.pass(ms(500));
-            bench.settle();
-            bench.pass(ms(500));
-            bench.settle();
+            bench.pass_and_settle(ms(500));
+            bench.pass_and_settle(ms(500));
             assert_eq!(
                 completed(&mut bench),
                 [(vec![(tp(0), Offset(1))], E::None)],
@@ -154,8 +150,7 @@ fn a_failed_asynchronous_commit_is_not_retried() {
     bench.take();
     bench.consumer.commit_async(bench.now(), None);
     bench.settle();
-    bench.pass(ms(500));
-    bench.settle();
+    bench.pass_and_settle(ms(500));
     let offsets: Vec<_> = completed(&mut bench)
         .into_iter()
         .map(|(offsets, _)| offsets[0].1.0)
@@ -178,13 +173,11 @@ fn a_commit_is_not_sent_for_another_membership() {
     bench.settle();
     // The member is fenced while the commit waits for its retry.
     bench.coordinator.fails = Some((ApiKey::Heartbeat, ErrorCode::UnknownMemberId));
-    bench.pass(ms(60));
-    bench.settle();
+    bench.pass_and_settle(ms(60));
     let errors: Vec<_> = completed(&mut bench).into_iter().map(|(_, error)| error).collect();
     assert_eq!(errors, [ErrorCode::UnknownMemberId]);
     bench.poll();
-    bench.pass(ms(500));
-    bench.settle();
+    bench.pass_and_settle(ms(500));
     assert!(bench.coordinator.stored.is_empty());
 }
 
@@ -220,21 +213,18 @@ fn assigned_by_hand_it_commits_without_a_member() {
 #[test]
 fn commits_by_the_way_hold_what_earlier_polls_returned() {
     let mut bench = reader(auto(), 1);
-    bench.pass(ms(4_999));
-    bench.settle();
+    bench.pass_and_settle(ms(4_999));
     bench.poll();
     assert!(bench.coordinator.stored.is_empty(), "the interval has not passed");
     assert_eq!(bench.take(), ["1@0"]);
-    bench.pass(ms(10));
-    bench.settle();
+    bench.pass_and_settle(ms(10));
     assert!(bench.coordinator.stored.is_empty(), "the application has not polled");
     bench.poll();
     assert_eq!(bench.coordinator.stored[&tp(0)].offset, Offset(2));
     // A record that the application is still processing is not committed, even if a rebalance starts.
     assert_eq!(bench.take(), ["2@0"]);
     bench.coordinator.fails = Some((ApiKey::Heartbeat, ErrorCode::RebalanceInProgress));
-    bench.pass(ms(3_000));
-    bench.settle();
+    bench.pass_and_settle(ms(3_000));
     assert_eq!(bench.coordinator.stored[&tp(0)].offset, Offset(2));
     assert_eq!(
         bench.consumer.rebalance(),
@@ -248,8 +238,7 @@ fn commits_by_the_way_hold_what_earlier_polls_returned() {
 #[test]
 fn a_failed_commit_by_the_way_is_made_good_by_the_next() {
     let mut bench = reader(auto(), 1);
-    bench.pass(ms(5_000));
-    bench.settle();
+    bench.pass_and_settle(ms(5_000));
     bench.coordinator.fails = Some((ApiKey::OffsetCommit, ErrorCode::CoordinatorLoadInProgress));
     bench.poll();
     assert_eq!(completed(&mut bench)[0].1, ErrorCode::CoordinatorLoadInProgress);
@@ -266,8 +255,7 @@ fn a_commit_before_partitions_go_is_tried_until_it_ends() {
     bench.consumer.close(bench.now());
     bench.settle();
     assert_eq!(bench.consumer.rebalance(), None);
-    bench.pass(ms(200));
-    bench.settle();
+    bench.pass_and_settle(ms(200));
     assert_eq!(bench.consumer.rebalance(), Some(&revoked([0])));
     assert_eq!(bench.coordinator.stored[&tp(0)].offset, Offset(1));
     bench.consumer.rebalance_done(bench.now());
@@ -284,8 +272,7 @@ fn the_quirk_prefetch_autocommit_commits_what_nobody_got() {
             ..Quirks::default()
         });
         bench.logs[0].append(3);
-        bench.consumer.subscribe(bench.now(), vec!["t".into()]);
-        bench.settle();
+        bench.subscribe_and_settle();
         bench.poll();
         bench.take();
         bench.pass(ms(5_000));
@@ -318,8 +305,7 @@ fn errors_of_stored_positions_are_waited_out() {
         bench.coordinator.fails = Some((ApiKey::OffsetFetch, error));
         bench.assign();
         bench.settle();
-        bench.pass(ms(500));
-        bench.settle();
+        bench.pass_and_settle(ms(500));
         assert_eq!(bench.consumer.position(tp(0)), Some(Offset(position)), "{error:?}");
     }
 }

@@ -37,8 +37,7 @@ fn the_first_heartbeat_sends_everything_and_later_ones_only_what_is_new() {
     };
     let mut bench = Bench::with(config, 2);
     bench.coordinator.target = ids(0..2);
-    bench.consumer.subscribe(bench.now(), vec!["t".into()]);
-    bench.settle();
+    bench.subscribe_and_settle();
     let first = bench.coordinator.heartbeats().remove(0);
     assert_eq!(first.member_epoch, GroupEpoch::ZERO);
     assert_eq!(first.instance, Some("a".into()));
@@ -61,13 +60,11 @@ fn the_first_heartbeat_sends_everything_and_later_ones_only_what_is_new() {
     );
     assert_eq!((next.member, next.instance), (first.member, Some("a".into())));
     for _ in 0..3 {
-        bench.pass(ms(5_000));
-        bench.settle();
+        bench.pass_and_settle(ms(5_000));
     }
     assert_eq!(sent(&mut bench), [(1, None), (1, None), (1, None)]);
     bench.consumer.subscribe(bench.now(), vec!["t".into(), "u".into()]);
-    bench.pass(ms(5_000));
-    bench.settle();
+    bench.pass_and_settle(ms(5_000));
     let topics = bench.coordinator.heartbeats().remove(0).subscribed_topics;
     assert_eq!(topics, Some(vec!["t".into(), "u".into()]));
 }
@@ -81,16 +78,14 @@ fn a_reconciliation_commits_revokes_assigns_and_then_acknowledges() {
     let mut bench = Bench::with(config, 3);
     bench.logs[0].append(2);
     bench.coordinator.target = ids(0..2);
-    bench.consumer.subscribe(bench.now(), vec!["t".into()]);
-    bench.settle();
+    bench.subscribe_and_settle();
     bench.poll();
     assert_eq!(bench.take(), ["0@0", "1@0"]);
     bench.settle();
     sent(&mut bench);
     bench.coordinator.target = ids(1..3);
     bench.coordinator.generation = 2;
-    bench.pass(ms(5_000));
-    bench.settle();
+    bench.pass_and_settle(ms(5_000));
     assert_eq!(sent(&mut bench), [(1, None)], "the application is at work");
     assert_eq!(bench.consumer.rebalance(), None);
     bench.consumer.polled(bench.now());
@@ -130,13 +125,11 @@ fn an_assignment_that_was_never_taken_over_is_acknowledged_when_it_goes() {
     let log = bench.logs[0].clone();
     bench.logs.push(log);
     bench.coordinator.target = vec![tp(0), TopicPartition::new(TopicId(101), 0)];
-    bench.pass(ms(5_000));
-    bench.settle();
+    bench.pass_and_settle(ms(5_000));
     bench.poll();
     bench.coordinator.heartbeats();
     bench.coordinator.target = ids([0]);
-    bench.pass(ms(5_000));
-    bench.settle();
+    bench.pass_and_settle(ms(5_000));
     bench.poll();
     assert_eq!(sent(&mut bench), [(1, None), (1, Some(vec![0]))]);
 }
@@ -148,8 +141,7 @@ fn a_topic_that_metadata_does_not_know_is_waited_for() {
     bench.coordinator.heartbeats();
     bench.coordinator.target = vec![tp(0), unknown];
     bench.consumer.subscribe(bench.now(), vec!["t".into(), "u".into()]);
-    bench.pass(ms(5_000));
-    bench.settle();
+    bench.pass_and_settle(ms(5_000));
     bench.pass(ms(1_000));
     let sent = bench.next(ApiKey::Metadata, ms(2_000));
     let mut response = bench.metadata(false);
@@ -184,17 +176,14 @@ fn every_error_of_a_heartbeat() {
     for (error, next, heard) in rows {
         let mut bench = Bench::member(config(), 1);
         bench.coordinator.fails = Some((ApiKey::ConsumerGroupHeartbeat, error));
-        bench.pass(ms(5_000));
-        bench.settle();
+        bench.pass_and_settle(ms(5_000));
         bench.coordinator.requests.clear();
         if next == Some(0) {
             assert!(bench.requests().is_empty(), "{error:?}: first the application hears");
         }
         assert_eq!(bench.poll(), heard, "{error:?}");
-        bench.pass(ms(500));
-        bench.settle();
-        bench.pass(ms(500));
-        bench.settle();
+        bench.pass_and_settle(ms(500));
+        bench.pass_and_settle(ms(500));
         let heartbeats = bench.coordinator.heartbeats();
         let first = heartbeats.first();
         assert_eq!(first.map(|request| request.member_epoch.0), next, "{error:?}");
@@ -243,20 +232,17 @@ fn a_pattern_is_the_coordinators_to_match() {
             .collect::<Vec<_>>()
     };
     assert_eq!(subscriptions(&mut bench), [(Some(vec![]), Some("t.*".into()))]);
-    bench.pass(ms(6_000));
-    bench.settle();
+    bench.pass_and_settle(ms(6_000));
     assert_eq!(subscriptions(&mut bench), [], "nothing has changed");
 
     bench.consumer.subscribe(bench.now(), vec!["t".into()]);
-    bench.pass(ms(5_000));
-    bench.settle();
+    bench.pass_and_settle(ms(5_000));
     assert_eq!(subscriptions(&mut bench), [(Some(vec!["t".into()]), Some("".into()))]);
 
     // Only the coordinator can reject an invalid pattern.
     bench.coordinator.fails = Some((ApiKey::ConsumerGroupHeartbeat, ErrorCode::InvalidRegularExpression));
     bench.consumer.subscribe_pattern(bench.now(), "(").unwrap();
-    bench.pass(ms(5_000));
-    bench.settle();
+    bench.pass_and_settle(ms(5_000));
     let failed = ConsumerNotice::GroupFailed(ErrorCode::InvalidRegularExpression);
     assert!(bench.notices().contains(&failed));
 }
@@ -293,14 +279,11 @@ fn leaving_says_whether_it_means_to_come_back() {
             ..config()
         };
         let mut bench = Bench::member(config.clone(), 1);
-        bench.pass(ms(5_000));
-        bench.settle();
+        bench.pass_and_settle(ms(5_000));
         bench.coordinator.requests.clear();
-        bench.pass(ms(2_000));
-        bench.settle();
+        bench.pass_and_settle(ms(2_000));
         assert_eq!(sent(&mut bench), [(epoch, None)]);
-        bench.pass(ms(60_000));
-        bench.settle();
+        bench.pass_and_settle(ms(60_000));
         assert_eq!(sent(&mut bench), []);
         assert_eq!(bench.poll(), [lost([0]), assigned([0])]);
 

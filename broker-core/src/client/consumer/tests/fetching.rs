@@ -32,8 +32,7 @@ fn reads_from_the_earliest_record_on() {
     assert_eq!(partition.current_leader_epoch, Some(LeaderEpoch(0)));
     // More records reach the held fetch.
     bench.logs[0].append(1);
-    let body = bench.serve(&held[0]);
-    bench.respond(&held[0], body);
+    bench.serve_and_respond(&held[0]);
     assert_eq!(bench.take(), ["3@0"]);
 }
 
@@ -49,8 +48,7 @@ fn one_fetch_per_broker_once_all_that_it_gave_is_taken() {
     // Partition 0 gets records. The idle partition 1 is not fetched alone, as that fetch would be parked at the broker
     // and delay partition 0.
     bench.logs[0].append(1);
-    let body = bench.serve(&held[0]);
-    bench.respond(&held[0], body);
+    bench.serve_and_respond(&held[0]);
     assert!(bench.requests().is_empty());
     assert_eq!(bench.take(), ["0@0"]);
     assert_eq!(
@@ -72,8 +70,7 @@ fn records_of_a_paused_partition_stop_no_fetch() {
     // After the resume, the buffered records are deliverable again and hold back the next fetch.
     bench.consumer.resume(bench.now(), &[tp(0)]);
     bench.logs[1].append(1);
-    let body = bench.serve(&held[0]);
-    bench.respond(&held[0], body);
+    bench.serve_and_respond(&held[0]);
     assert!(bench.requests().is_empty());
     assert_eq!(bench.take(), ["0@0", "0@0"]);
     assert_eq!(bench.request().fetched(), [(0, 1), (1, 1)]);
@@ -143,8 +140,7 @@ fn errors_of_a_fetch() {
         let sent = bench.requests();
         assert_eq!(sent.len(), 1, "{error:?}");
         assert!(matches!(sent[0].body, Request::Metadata(_)), "{error:?}");
-        let body = bench.serve(&sent[0]);
-        bench.respond(&sent[0], body);
+        bench.serve_and_respond(&sent[0]);
         bench.pass(ms(79));
         assert!(bench.requests().is_empty(), "{error:?}: the back-off is at least 80 ms");
         bench.pass(ms(42));
@@ -183,8 +179,7 @@ fn a_lost_connection_is_tried_again() {
     bench.take();
     bench.settle();
     // A fetch that times out closes its connection.
-    bench.pass(ms(30_000));
-    bench.settle();
+    bench.pass_and_settle(ms(30_000));
     bench.pass(ms(70));
     assert_eq!(bench.settle().len(), 1);
     for pause in [100, 200, 400, 800, 1000] {
@@ -208,8 +203,7 @@ fn an_idle_consumer_waits_for_its_fetch() {
     assert_eq!(held.len(), 1);
     let wait = bench.consumer.deadline().unwrap().since(bench.now);
     assert_eq!(wait, ms(30_000), "the request timeout");
-    let body = bench.serve(&held[0]);
-    bench.respond(&held[0], body);
+    bench.serve_and_respond(&held[0]);
     assert_eq!(
         bench.request().fetched(),
         [(0, 0)],
@@ -226,9 +220,7 @@ fn within_a_session_a_fetch_names_what_changed() {
     let first = bench.settle().remove(0);
     assert_eq!(first.fetched(), [(0, 0), (1, 0)]);
     let reply = |bench: &mut Bench, to: &Sent, of: &[i32]| {
-        let Response::Fetch(mut reply) = bench.serve(&first) else {
-            panic!("a fetch is answered")
-        };
+        let mut reply = FetchResponse::try_from(bench.serve(&first)).unwrap();
         reply.session_id = 9;
         reply
             .partitions
@@ -280,9 +272,7 @@ fn a_corrupt_batch_stops_its_partition() {
     bench.logs[0].append(1);
     bench.logs[0].append(1);
     let respond_with_last_corrupt = |bench: &mut Bench, fetch: &Sent| {
-        let Response::Fetch(mut body) = bench.serve(fetch) else {
-            panic!("another response")
-        };
+        let mut body = FetchResponse::try_from(bench.serve(fetch)).unwrap();
         let last = body.partitions[0].records.last_mut().expect("there are records");
         let mut bytes = last.bytes().to_vec();
         // Corrupt the value's last byte, so that the record still decodes.

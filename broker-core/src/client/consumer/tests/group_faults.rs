@@ -12,6 +12,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::config::{BrokerConfig, GroupProtocol};
+use crate::fixtures;
 use crate::group::{Decision, GroupRecord, Groups, Topics};
 use crate::machine::{ConnectionId, Context, Now, Peers, ReplyTo};
 use crate::protocol::{
@@ -361,11 +362,7 @@ impl World {
             }
             Message::Request { from, run, sent } => {
                 let is_coordinator = sent.to == NodeId(self.node);
-                let reply_to = ReplyTo {
-                    node: sent.to,
-                    connection: ConnectionId::Inbound(run),
-                    id: sent.id,
-                };
+                let reply_to = fixtures::reply_to(sent.to, run, sent.id);
                 self.waiting.insert(reply_to, (from, run, sent.connection));
                 if let Some(body) = self.serve(&sent, is_coordinator) {
                     self.reply(vec![(reply_to, body)]);
@@ -500,14 +497,7 @@ impl World {
             let Some((member, epoch)) = process.consumer.group_metadata() else {
                 continue;
             };
-            let commit = OffsetCommitRequest {
-                group: "g".into(),
-                generation_id_or_member_epoch: epoch,
-                member: Some(member),
-                instance: None,
-                partitions: Vec::new(),
-                is_classic_only: false,
-            };
+            let commit = fixtures::offset_commit("g".into(), epoch, Some(member), Vec::new());
             if self.groups.validate_commit(&commit).is_ok() {
                 for id in process.consumer.assignment() {
                     owners.entry(id).or_default().push(process.run);

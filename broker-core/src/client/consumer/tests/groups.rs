@@ -6,11 +6,12 @@ use bytes::Bytes;
 
 use super::*;
 use crate::config::GroupProtocol;
+use crate::fixtures;
 use crate::protocol::consumer_protocol::Assignment;
 use crate::protocol::{
     ApiKey, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, FindCoordinatorResponse, HeartbeatResponse,
-    JoinGroupMember, JoinGroupResponse, LeaveGroupResponse, OffsetAndMetadata, OffsetCommitResponse,
-    OffsetFetchResponse, SyncGroupResponse,
+    JoinGroupMember, LeaveGroupResponse, OffsetAndMetadata, OffsetCommitResponse, OffsetFetchResponse,
+    SyncGroupResponse,
 };
 use crate::types::{Endpoint, GroupEpoch, Listener, MemberId};
 
@@ -81,15 +82,7 @@ impl Coordinator {
             }
             .into(),
             Request::JoinGroup(request) => {
-                let mut response = JoinGroupResponse {
-                    error,
-                    generation: GroupEpoch::NONE,
-                    protocol: None,
-                    leader: None,
-                    member: request.member.clone(),
-                    members: Vec::new(),
-                    skip_assignment: false,
-                };
+                let mut response = fixtures::join_response(error, request.member.clone());
                 if error.is_ok() && request.member.is_none() && request.instance.is_none() {
                     response.error = ErrorCode::MemberIdRequired;
                     response.member = Some(me());
@@ -172,8 +165,7 @@ impl Bench {
     pub fn member(config: ConsumerConfig, partitions: usize) -> Bench {
         let mut bench = Bench::with(config, partitions);
         bench.coordinator.target = (0..partitions).map(|index| tp(index as i32)).collect();
-        bench.consumer.subscribe(bench.now(), vec!["t".into()]);
-        bench.settle();
+        bench.subscribe_and_settle();
         assert_eq!(bench.poll(), [assigned(0..partitions as i32)]);
         bench.settle();
         bench.coordinator.requests.clear();

@@ -140,8 +140,7 @@ fn no_partition_begins_while_an_offset_is_unstable() {
         (tp(0), OffsetAndMetadata::at(Offset(1))),
         (tp(1), OffsetAndMetadata::at(Offset(4))),
     ]);
-    bench.pass(ms(200));
-    bench.settle();
+    bench.pass_and_settle(ms(200));
     assert_eq!(positions(&bench), [Some(Offset(1)), Some(Offset(4))]);
 }
 
@@ -161,8 +160,7 @@ fn group_metadata_names_the_old_membership_until_the_application_learns_of_its_l
         assert_eq!((old.member.is_some(), old.generation), (true, GroupEpoch(1)));
         bench.is_busy = true;
         bench.coordinator.fails = Some((heartbeat, error));
-        bench.pass(ms(6_000));
-        bench.settle();
+        bench.pass_and_settle(ms(6_000));
         assert_eq!(bench.consumer.rebalance(), Some(&lost([0])));
         assert_eq!(bench.consumer.transactional_group_metadata(), Some(old), "{protocol:?}");
         bench.poll();

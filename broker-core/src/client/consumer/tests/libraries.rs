@@ -19,8 +19,7 @@ fn of(library: Library) -> ConsumerConfig {
 fn processing(config: ConsumerConfig, nth: usize) -> Bench {
     let mut bench = Bench::with(config, 2);
     bench.logs[0].append(3);
-    bench.consumer.subscribe(bench.now(), vec!["t".into()]);
-    bench.settle();
+    bench.subscribe_and_settle();
     bench.poll();
     for _ in 0..nth {
         bench.consumer.polled(bench.now());
@@ -34,8 +33,7 @@ fn processing(config: ConsumerConfig, nth: usize) -> Bench {
 
 fn work_for(bench: &mut Bench, seconds: u64) {
     for _ in 0..seconds {
-        bench.pass(ms(1_000));
-        bench.settle();
+        bench.pass_and_settle(ms(1_000));
     }
 }
 
@@ -107,8 +105,7 @@ fn a_hung_kafkajs_member_stays_while_one_broker_has_no_records_for_it() {
         );
         bench.logs[1].leader = Some(second_leader);
         bench.logs.iter_mut().for_each(|log| log.append(3));
-        bench.consumer.subscribe(bench.now(), vec!["t".into()]);
-        bench.settle();
+        bench.subscribe_and_settle();
         bench.poll();
         bench.settle();
         assert_eq!(bench.take().len(), 1);
@@ -151,8 +148,7 @@ fn kafka_go_resumes_at_the_start_of_the_log_although_it_began_at_the_end() {
         let held = bench.settle();
         bench.consumer.seek(bench.now(), tp(0), Offset(1));
         for sent in held {
-            let body = bench.serve(&sent);
-            bench.respond(&sent, body);
+            bench.serve_and_respond(&sent);
         }
         bench.settle();
         assert_eq!(bench.consumer.position(tp(0)), Some(Offset(expected)), "{library}");
@@ -199,8 +195,7 @@ fn kafkajs_finds_no_added_partition_through_the_loss_of_an_unused_connection() {
         for log in &mut bench.logs {
             log.leader = Some(if is_used { bootstrap.to.0 } else { 3 - bootstrap.to.0 });
         }
-        let metadata = bench.serve(&bootstrap);
-        bench.respond(&bootstrap, metadata);
+        bench.serve_and_respond(&bootstrap);
         bench.settle();
         bench.poll();
         bench.logs.push(bench.logs[1].clone());
@@ -224,8 +219,7 @@ fn some_libraries_do_not_commit_past_a_marker() {
         let mut bench = Bench::with(of(library), 1);
         bench.logs[0].append(1);
         bench.logs[0].append_control();
-        bench.consumer.subscribe(bench.now(), vec!["t".into()]);
-        bench.settle();
+        bench.subscribe_and_settle();
         bench.poll();
         assert_eq!(bench.take().len(), 1);
         bench.poll();
@@ -343,8 +337,7 @@ fn aiokafka_looks_for_its_coordinator_after_a_silent_session() {
         let mut bench = processing(config, 0);
         for _ in 0..8_000 {
             bench.coordinator.fails = Some((ApiKey::Heartbeat, ErrorCode::CoordinatorLoadInProgress));
-            bench.pass(ms(1));
-            bench.settle();
+            bench.pass_and_settle(ms(1));
         }
         let has_looked = bench.coordinator.kinds().contains(&ApiKey::FindCoordinator);
         assert_eq!(has_looked, expected, "{library}");

@@ -320,6 +320,11 @@ impl Bench {
         });
     }
 
+    fn serve_and_respond(&mut self, sent: &Sent) {
+        let body = self.serve(sent);
+        self.respond(sent, body);
+    }
+
     /// Responds to all requests, except fetches that find no records. Those are returned, as a broker would hold them.
     fn settle(&mut self) -> Vec<Sent> {
         let mut held = Vec::new();
@@ -337,6 +342,16 @@ impl Bench {
                 }
             }
         }
+    }
+
+    fn pass_and_settle(&mut self, time: Duration) {
+        self.pass(time);
+        self.settle();
+    }
+
+    fn subscribe_and_settle(&mut self) {
+        self.consumer.subscribe(self.now(), vec!["t".into()]);
+        self.settle();
     }
 
     fn metadata(&self, of_all: bool) -> MetadataResponse {

@@ -11,8 +11,7 @@ fn reader(reset: AutoOffsetReset) -> (Bench, Vec<Sent>) {
     bench.consumer.seek(bench.now(), tp(0), Offset(0));
     // The fetch at the old position must come back before there can be another.
     for sent in held {
-        let body = bench.serve(&sent);
-        bench.respond(&sent, body);
+        bench.serve_and_respond(&sent);
     }
     bench.settle();
     assert_eq!(bench.take().len(), 3);
@@ -99,8 +98,7 @@ fn a_new_leader_is_asked_whether_its_log_agrees() {
     bench.logs[0].append(1);
     bench.lose(1);
     let requested = bench.request();
-    let body = bench.serve(&requested);
-    bench.respond(&requested, body);
+    bench.serve_and_respond(&requested);
     let requested = bench.request();
     match &requested.body {
         Request::OffsetForLeaderEpoch(request) => {
@@ -109,8 +107,7 @@ fn a_new_leader_is_asked_whether_its_log_agrees() {
         other => panic!("{other:?}"),
     }
     assert_eq!(bench.consumer.position(tp(0)), Some(Offset(3)));
-    let body = bench.serve(&requested);
-    bench.respond(&requested, body);
+    bench.serve_and_respond(&requested);
     bench.settle();
     assert_eq!(bench.take(), ["3@1"]);
     assert_eq!(bench.resets(), []);
@@ -184,8 +181,7 @@ fn what_a_leader_says_about_the_epoch_of_a_position() {
             if matches!(request.body, Request::OffsetForLeaderEpoch(_)) {
                 break request;
             }
-            let body = bench.serve(&request);
-            bench.respond(&request, body);
+            bench.serve_and_respond(&request);
         };
         let partitions = vec![(tp(0), ErrorCode::None, end)];
         bench.respond(&request, OffsetForLeaderEpochResponse { partitions }.into());
@@ -220,8 +216,7 @@ fn a_position_without_an_epoch_is_not_validated() {
     bench.settle();
     (bench.logs[0].leader, bench.logs[0].epoch) = (Some(2), 1);
     bench.lose(1);
-    bench.pass(ms(200));
-    bench.settle();
+    bench.pass_and_settle(ms(200));
     assert_eq!(bench.take(), ["0@0", "1@0"]);
 }
 
@@ -229,14 +224,12 @@ fn a_position_without_an_epoch_is_not_validated() {
 fn buffered_records_of_an_old_leader_are_dropped_when_it_changes() {
     let (mut bench, held) = reader(AutoOffsetReset::Earliest);
     bench.logs[0].append(2);
-    let body = bench.serve(&held[0]);
-    bench.respond(&held[0], body);
+    bench.serve_and_respond(&held[0]);
     assert!(bench.consumer.has_records());
     (bench.logs[0].leader, bench.logs[0].epoch) = (Some(2), 1);
     bench.lose(1);
     let request = bench.request();
-    let body = bench.serve(&request);
-    bench.respond(&request, body);
+    bench.serve_and_respond(&request);
     assert_eq!(bench.take(), [""; 0]);
     bench.settle();
     assert_eq!(bench.take(), ["3@0", "4@0"]);
@@ -248,23 +241,20 @@ fn a_seek_voids_what_was_asked_before() {
     bench.logs[0].append(4);
     bench.assign();
     let metadata = bench.request();
-    let body = bench.serve(&metadata);
-    bench.respond(&metadata, body);
+    bench.serve_and_respond(&metadata);
     let offsets = bench.request();
     assert!(matches!(offsets.body, Request::ListOffsets(_)));
     bench.consumer.seek(bench.now(), tp(0), Offset(3));
     let fetch = bench.request();
     assert_eq!(fetch.fetched(), [(0, 3)]);
-    let body = bench.serve(&offsets);
-    bench.respond(&offsets, body);
+    bench.serve_and_respond(&offsets);
     assert_eq!(
         bench.consumer.position(tp(0)),
         Some(Offset(3)),
         "the reset came too late"
     );
     bench.consumer.seek(bench.now(), tp(0), Offset(1));
-    let body = bench.serve(&fetch);
-    bench.respond(&fetch, body);
+    bench.serve_and_respond(&fetch);
     assert!(
         !bench.consumer.has_records(),
         "records of another position are no answer"
@@ -344,8 +334,7 @@ fn a_position_is_kept_in_a_recreated_topic() {
     assert_eq!(bench.consumer.position(tp(0)), None);
     let again = TopicPartition::new(TopicId(101), 0);
     assert_eq!(bench.consumer.partition_id(&"t".into(), PartitionIndex(0)), Some(again));
-    bench.pass(ms(60));
-    bench.settle();
+    bench.pass_and_settle(ms(60));
     assert_eq!(bench.consumer.position(again), Some(Offset(3)));
 }
 
@@ -363,8 +352,7 @@ fn the_quirk_reset_on_transient_error_moves_the_position() {
         )]);
         bench.respond(&held[0], response.into());
         bench.settle();
-        bench.pass(ms(500));
-        bench.settle();
+        bench.pass_and_settle(ms(500));
         assert_eq!(bench.resets(), reset.into_iter().collect::<Vec<_>>());
     }
 }

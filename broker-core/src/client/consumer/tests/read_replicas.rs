@@ -84,8 +84,7 @@ fn the_choice_expires_after_metadata_max_age() {
 fn out_of_range_resets_the_position_once_the_choice_has_expired() {
     let (mut bench, fetch) = redirected();
     bench.logs[0].append(3);
-    bench.pass(ms(10_001));
-    bench.settle();
+    bench.pass_and_settle(ms(10_001));
     bench.respond(&fetch, response(ErrorCode::OffsetOutOfRange, None));
     bench.settle();
     assert_eq!(bench.resets(), [(Some(2), 5, ResetCause::OutOfRange)]);
@@ -105,8 +104,7 @@ fn out_of_range_resets_a_position_that_was_validated_in_a_new_epoch() {
     bench.logs[0].epoch += 1;
     bench.consumer.metadata.request_update();
     bench.take();
-    bench.pass(ms(1_000));
-    bench.settle();
+    bench.pass_and_settle(ms(1_000));
     bench.logs[0].append(2);
     bench.respond(&fetch, response(ErrorCode::OffsetOutOfRange, None));
     bench.settle();

@@ -10,16 +10,14 @@ fn a_classic_member_skips_what_is_below_its_old_position() {
     let mut bench = Bench::member(member_config(GroupProtocol::Classic), 1);
     bench.logs[0].append(5);
     bench.lose(1);
-    bench.pass(ms(1_000));
-    bench.settle();
+    bench.pass_and_settle(ms(1_000));
     assert_eq!(bench.take().len(), 5);
 
     bench.topic = TopicId(200);
     bench.logs[0].batches.clear();
     bench.logs[0].append(7);
     bench.lose(1);
-    bench.pass(ms(1_000));
-    bench.settle();
+    bench.pass_and_settle(ms(1_000));
     assert_eq!(bench.poll(), []);
     assert_eq!(bench.take(), ["5@0", "6@0"]);
 }
@@ -30,11 +28,9 @@ fn a_member_that_learns_the_old_id_last_still_gets_its_assignment() {
     let mut bench = Bench::with(member_config(GroupProtocol::Consumer), 1);
     let refresh = |bench: &mut Bench| {
         bench.consumer.metadata.request_update();
-        bench.pass(ms(1_500));
-        bench.settle();
+        bench.pass_and_settle(ms(1_500));
     };
-    bench.consumer.subscribe(bench.now(), vec!["t".into()]);
-    bench.settle();
+    bench.subscribe_and_settle();
     bench.topic = TopicId(50);
     refresh(&mut bench);
     assert!(bench.consumer.metadata.name(TopicId(50)).is_some());

@@ -20,8 +20,7 @@ fn heartbeats_and_metadata_requests_keep_their_intervals() {
             let previous = bench.now;
             let sent = bench.next(api, interval);
             assert_eq!(bench.now.since(previous), interval, "{api:?}");
-            let response = bench.serve(&sent);
-            bench.respond(&sent, response);
+            bench.serve_and_respond(&sent);
         }
     }
 }

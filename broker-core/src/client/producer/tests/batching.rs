@@ -5,13 +5,7 @@ use crate::types::Timestamp;
 
 #[test]
 fn a_batch_waits_for_linger_and_not_longer() {
-    let mut bench = Bench::warm(
-        ProducerConfig {
-            linger_ms: 7,
-            ..config()
-        },
-        1,
-    );
+    let mut bench = Bench::warm(lingering(7), 1);
     bench.send("a");
     bench.pass(ms(3));
     bench.send("b");
@@ -23,13 +17,7 @@ fn a_batch_waits_for_linger_and_not_longer() {
 
 #[test]
 fn records_are_stamped_by_the_wall_clock_though_it_jumps_back() {
-    let mut bench = Bench::warm(
-        ProducerConfig {
-            linger_ms: 5,
-            ..config()
-        },
-        1,
-    );
+    let mut bench = Bench::warm(lingering(5), 1);
     for wall in [9_000, 3_000] {
         let now = Now {
             monotonic: bench.now,
@@ -59,14 +47,12 @@ fn a_full_batch_is_sent_at_once() {
         (99, vec![1, 1]),
         (72, vec![1; 3]),
     ] {
-        let mut bench = Bench::warm(
-            ProducerConfig {
-                batch_size,
-                linger_ms: 1000,
-                ..config()
-            },
-            1,
-        );
+        let settings = ProducerConfig {
+            batch_size,
+            linger_ms: 1000,
+            ..config()
+        };
+        let mut bench = Bench::warm(settings, 1);
         for value in ["aaaa", "bbbb", "cccc"] {
             bench.send(value);
         }
@@ -82,13 +68,7 @@ fn a_full_batch_is_sent_at_once() {
 
 #[test]
 fn flush_sends_what_lingers() {
-    let mut bench = Bench::warm(
-        ProducerConfig {
-            linger_ms: 1000,
-            ..config()
-        },
-        1,
-    );
+    let mut bench = Bench::warm(lingering(1000), 1);
     bench.send("a");
     assert!(bench.requests().is_empty());
     bench.producer.flush(bench.now());
@@ -97,21 +77,11 @@ fn flush_sends_what_lingers() {
 
 #[test]
 fn a_request_takes_along_what_still_lingers_for_the_same_broker() {
-    let mut bench = Bench::warm(
-        ProducerConfig {
-            linger_ms: 10,
-            ..config()
-        },
-        3,
-    );
+    let mut bench = Bench::warm(lingering(10), 3);
     (bench.leaders, bench.epoch) = (vec![Some(1), Some(1), Some(2)], 1);
-    bench.pass(ms(300_000));
-    bench.settle();
+    bench.pass_and_settle(ms(300_000));
     let send = |bench: &mut Bench, value: &str, partition| {
-        let record = ProducerRecord {
-            partition: Some(PartitionIndex(partition)),
-            ..record(value)
-        };
+        let record = record_to(partition, value);
         bench.producer.send(bench.now(), &record).unwrap();
     };
     send(&mut bench, "a", 0);
@@ -131,20 +101,15 @@ fn a_request_takes_along_what_still_lingers_for_the_same_broker() {
 
 #[test]
 fn a_request_stays_within_its_size_and_the_next_begins_where_it_ended() {
-    let mut bench = Bench::warm(
-        ProducerConfig {
-            max_request_size: 250,
-            max_in_flight_requests_per_connection: 1,
-            linger_ms: 10,
-            ..config()
-        },
-        4,
-    );
+    let settings = ProducerConfig {
+        max_request_size: 250,
+        max_in_flight_requests_per_connection: 1,
+        linger_ms: 10,
+        ..config()
+    };
+    let mut bench = Bench::warm(settings, 4);
     for partition in 0..4 {
-        let record = ProducerRecord {
-            partition: Some(PartitionIndex(partition)),
-            ..record("a value of thirty bytes or so..")
-        };
+        let record = record_to(partition, "a value of thirty bytes or so..");
         bench.producer.send(bench.now(), &record).unwrap();
     }
     bench.pass(ms(10));
@@ -161,14 +126,12 @@ fn a_request_stays_within_its_size_and_the_next_begins_where_it_ended() {
 #[test]
 fn in_flight_is_bounded_per_connection() {
     for (max, idempotent) in [(1, true), (5, true), (1, false), (3, false), (9, false)] {
-        let mut bench = Bench::warm(
-            ProducerConfig {
-                max_in_flight_requests_per_connection: max,
-                enable_idempotence: idempotent,
-                ..config()
-            },
-            1,
-        );
+        let settings = ProducerConfig {
+            max_in_flight_requests_per_connection: max,
+            enable_idempotence: idempotent,
+            ..config()
+        };
+        let mut bench = Bench::warm(settings, 1);
         for _ in 0..12 {
             bench.send("a");
         }
@@ -185,15 +148,13 @@ fn in_flight_is_bounded_per_connection() {
 
 #[test]
 fn the_buffer_is_bounded_and_freed() {
-    let mut bench = Bench::warm(
-        ProducerConfig {
-            batch_size: 1000,
-            buffer_memory: 1000,
-            linger_ms: 1000,
-            ..config()
-        },
-        1,
-    );
+    let settings = ProducerConfig {
+        batch_size: 1000,
+        buffer_memory: 1000,
+        linger_ms: 1000,
+        ..config()
+    };
+    let mut bench = Bench::warm(settings, 1);
     let mut taken = 0;
     let refused = loop {
         match bench.producer.send(bench.now(), &record("0123456789")) {
@@ -216,15 +177,13 @@ fn the_buffer_is_bounded_and_freed() {
 /// Kafka's `BufferPool` hands out `batch.size` at a time.
 #[test]
 fn a_batch_takes_its_whole_size_of_the_buffer_however_few_records_it_has() {
-    let mut bench = Bench::warm(
-        ProducerConfig {
-            batch_size: 400,
-            buffer_memory: 1000,
-            linger_ms: 1000,
-            ..config()
-        },
-        3,
-    );
+    let settings = ProducerConfig {
+        batch_size: 400,
+        buffer_memory: 1000,
+        linger_ms: 1000,
+        ..config()
+    };
+    let mut bench = Bench::warm(settings, 3);
     let mut send = |partition, len| {
         let record = ProducerRecord {
             partition: Some(PartitionIndex(partition)),
@@ -255,15 +214,13 @@ fn oversized_records_are_refused() {
         (100_000, 1000, 1000 - 81, Err(SendRefused::RecordTooLarge)),
     ];
     for (max_request_size, buffer_memory, len, expected) in rows {
-        let mut bench = Bench::warm(
-            ProducerConfig {
-                max_request_size,
-                buffer_memory,
-                batch_size: 0,
-                ..config()
-            },
-            1,
-        );
+        let settings = ProducerConfig {
+            max_request_size,
+            buffer_memory,
+            batch_size: 0,
+            ..config()
+        };
+        let mut bench = Bench::warm(settings, 1);
         let result = bench.producer.send(bench.now(), &with_value(len));
         assert_eq!(result.map(|_| ()), expected, "{len} bytes");
     }
@@ -274,10 +231,7 @@ fn records_wait_for_metadata_and_keep_their_order() {
     let mut bench = Bench::fresh(config(), 2);
     bench.send("a");
     bench.send("b");
-    let far = ProducerRecord {
-        partition: Some(PartitionIndex(2)),
-        ..record("far")
-    };
+    let far = record_to(2, "far");
     bench.producer.send(bench.now(), &far).unwrap();
     let requests = bench.requests();
     assert_eq!(requests.len(), 2, "metadata and a producer id");
@@ -287,8 +241,7 @@ fn records_wait_for_metadata_and_keep_their_order() {
     }
     assert_eq!(bench.request().values(), [b"a", b"b"]);
     // A record for a nonexistent partition waits too.
-    bench.pass(ms(59_999));
-    bench.settle();
+    bench.pass_and_settle(ms(59_999));
     bench.results();
     bench.pass(ms(1));
     assert_eq!(
@@ -326,13 +279,11 @@ fn an_unknown_topic_fails_after_max_block() {
 
 #[test]
 fn without_acks_a_send_ends_with_the_request() {
-    let mut bench = Bench::fresh(
-        ProducerConfig {
-            acks: AcksSetting::None,
-            ..config()
-        },
-        1,
-    );
+    let settings = ProducerConfig {
+        acks: AcksSetting::None,
+        ..config()
+    };
+    let mut bench = Bench::fresh(settings, 1);
     for _ in 0..9 {
         bench.send("a");
     }
@@ -395,18 +346,15 @@ fn keys_choose_partitions_by_murmur2() {
 
 #[test]
 fn records_without_key_stick_to_a_partition_for_a_batch() {
-    let mut bench = Bench::warm(
-        ProducerConfig {
-            batch_size: 1000,
-            linger_ms: 1000,
-            ..config()
-        },
-        6,
-    );
+    let settings = ProducerConfig {
+        batch_size: 1000,
+        linger_ms: 1000,
+        ..config()
+    };
+    let mut bench = Bench::warm(settings, 6);
     bench.leaders[3] = None;
     bench.epoch = 1;
-    bench.pass(ms(300_000));
-    bench.settle();
+    bench.pass_and_settle(ms(300_000));
     let mut seen = [0; 6];
     let mut runs = 0;
     let mut last = None;
@@ -478,8 +426,7 @@ fn records_without_key_leave_a_broker_out_that_takes_nothing_for_too_long() {
         let mut bench = Bench::warm(config, 4);
         bench.leaders = vec![Some(1), Some(2), Some(1), Some(2)];
         bench.epoch = 1;
-        bench.pass(ms(300_000));
-        bench.settle();
+        bench.pass_and_settle(ms(300_000));
         let mut unanswered = None;
         let mut load = |bench: &mut Bench, rounds: u64, second_responds: bool| {
             let queued = |bench: &Bench, partitions: [i32; 2]| {
@@ -536,10 +483,7 @@ fn a_clock_that_is_set_back_only_prolongs_the_wait() {
     bench.send("a");
     let sent = bench.request();
     bench.reply(&sent, ErrorCode::NotEnoughReplicas, None);
-    let other = ProducerRecord {
-        partition: Some(PartitionIndex(1)),
-        ..record("b")
-    };
+    let other = record_to(1, "b");
     bench.producer.send(bench.now(), &other).unwrap();
     let other = bench.request();
     let start = bench.now;

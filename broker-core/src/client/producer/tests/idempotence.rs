@@ -173,10 +173,7 @@ fn a_definite_failure_leaves_a_gap_that_a_new_epoch_closes() {
 fn other_partitions_take_the_new_epoch_once_their_own_batches_have_ended() {
     let mut bench = Bench::warm(config(), 2);
     let to_second = |bench: &mut Bench, value: &str| {
-        let record = ProducerRecord {
-            partition: Some(PartitionIndex(1)),
-            ..record(value)
-        };
+        let record = record_to(1, value);
         bench.producer.send(bench.now(), &record).unwrap();
     };
     to_second(&mut bench, "x");
@@ -281,8 +278,7 @@ fn max_in_flight_counts_for_each_connection() {
     bench.connect(2);
     bench.lose(2);
     bench.settle();
-    bench.pass(ms(1000));
-    bench.settle();
+    bench.pass_and_settle(ms(1000));
     bench.send("f");
     assert_eq!(bench.request().to, NodeId(2));
 }

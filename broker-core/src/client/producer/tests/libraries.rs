@@ -96,10 +96,7 @@ fn franz_go_gives_up_on_a_partition_that_the_topic_lacks() {
     let failure = Err((ErrorCode::UnknownTopicOrPartition, false));
     for (library, expected) in [(Library::FranzGo, vec![failure]), (Library::Java, vec![])] {
         let mut bench = Bench::warm(of(library), 1);
-        let elsewhere = ProducerRecord {
-            partition: Some(PartitionIndex(1)),
-            ..record("a")
-        };
+        let elsewhere = record_to(1, "a");
         bench.producer.send(bench.now(), &elsewhere).unwrap();
         pass_with_metadata(&mut bench, 200);
         assert_eq!(bench.results(), []);
@@ -186,10 +183,7 @@ fn enough_records_for_one_broker_end_the_linger_without_limiting_a_batch() {
     let mut bench = Bench::warm(config, 2);
     bench.send("a");
     assert!(bench.requests().is_empty());
-    let elsewhere = ProducerRecord {
-        partition: Some(PartitionIndex(1)),
-        ..record("b")
-    };
+    let elsewhere = record_to(1, "b");
     bench.producer.send(bench.now(), &elsewhere).unwrap();
     let first = bench.request();
     assert_eq!(first.values(), [b"a", b"b"]);

@@ -86,6 +86,10 @@ pub(super) fn config() -> ProducerConfig {
     }
 }
 
+fn lingering(linger_ms: u64) -> ProducerConfig {
+    ProducerConfig { linger_ms, ..config() }
+}
+
 pub(super) fn record(value: &str) -> ProducerRecord {
     ProducerRecord {
         topic: "t".into(),
@@ -94,6 +98,13 @@ pub(super) fn record(value: &str) -> ProducerRecord {
         value: Some(Bytes::copy_from_slice(value.as_bytes())),
         headers: Vec::new(),
         timestamp: None,
+    }
+}
+
+fn record_to(partition: i32, value: &str) -> ProducerRecord {
+    ProducerRecord {
+        partition: Some(PartitionIndex(partition)),
+        ..record(value)
     }
 }
 
@@ -245,6 +256,11 @@ impl Bench {
                 }
             }
         }
+    }
+
+    fn pass_and_settle(&mut self, time: Duration) {
+        self.pass(time);
+        self.settle();
     }
 
     /// The response to a Metadata or InitProducerId request.

@@ -34,14 +34,12 @@ fn an_unanswered_request_takes_its_connection_along() {
 
 #[test]
 fn a_lost_connection_is_tried_again_ever_more_slowly() {
-    let mut bench = Bench::warm(
-        ProducerConfig {
-            retry_backoff_ms: 0,
-            retry_backoff_max_ms: 0,
-            ..config()
-        },
-        1,
-    );
+    let settings = ProducerConfig {
+        retry_backoff_ms: 0,
+        retry_backoff_max_ms: 0,
+        ..config()
+    };
+    let mut bench = Bench::warm(settings, 1);
     bench.refusing = [NodeId(1)].into();
     bench.send("a");
     bench.lose(1);
@@ -57,15 +55,13 @@ fn a_lost_connection_is_tried_again_ever_more_slowly() {
             waits >= ms(pause * 4 / 5) && waits <= ms(pause * 6 / 5),
             "{waits:?}, not {pause} ms"
         );
-        bench.pass(waits - before);
-        bench.settle();
+        bench.pass_and_settle(waits - before);
         assert!(bench.requests().is_empty(), "within the pause of {pause} ms");
         assert_eq!(retry_at(&bench), Some(at));
         bench.pass(before);
     }
     bench.refusing.clear();
-    bench.pass(ms(1_200));
-    bench.settle();
+    bench.pass_and_settle(ms(1_200));
     // A response resets the backoff.
     let sent = bench.request();
     bench.reply(&sent, ErrorCode::None, Some(1));
@@ -82,10 +78,8 @@ fn a_connection_that_timed_out_has_no_say_in_what_goes_over_the_next_one() {
     let mut bench = Bench::warm(config(), 1);
     bench.send("a");
     let first = bench.request();
-    bench.pass(ms(config().request_timeout_ms));
-    bench.settle();
-    bench.pass(ms(1_200));
-    bench.settle();
+    bench.pass_and_settle(ms(config().request_timeout_ms));
+    bench.pass_and_settle(ms(1_200));
     let second = bench.request();
     assert_eq!((second.to, second.values()), (first.to, first.values()));
     assert_ne!(second.connection, first.connection);
@@ -109,15 +103,13 @@ fn metadata_is_asked_for_ever_more_slowly_while_it_brings_nothing() {
     for _ in 0..7 {
         let due = bench.producer.deadline().unwrap();
         at.push(due.since(bench.now).as_millis() as u64);
-        bench.pass(due.since(bench.now));
-        bench.settle();
+        bench.pass_and_settle(due.since(bench.now));
     }
     for (pause, expected) in at.iter().zip([100, 100, 200, 400, 800, 1000, 1000]) {
         assert!((expected * 4 / 5..=expected * 6 / 5).contains(pause), "{at:?}");
     }
     (bench.leaders[0], bench.epoch) = (Some(2), 1);
-    bench.pass(ms(1000));
-    bench.settle();
+    bench.pass_and_settle(ms(1000));
     assert_eq!(bench.request().to, NodeId(2));
 }
 
@@ -126,16 +118,13 @@ fn metadata_is_asked_for_ever_more_slowly_while_it_brings_nothing() {
 fn metadata_is_asked_for_while_a_leader_is_missing() {
     let mut bench = Bench::warm(config(), 1);
     (bench.leaders[0], bench.epoch) = (None, 1);
-    bench.pass(ms(301_000));
-    bench.settle();
+    bench.pass_and_settle(ms(301_000));
     bench.send("a");
     (bench.leaders[0], bench.epoch) = (Some(1), 0);
-    bench.pass(ms(1_200));
-    bench.settle();
+    bench.pass_and_settle(ms(1_200));
     assert!(bench.requests().is_empty(), "nobody leads");
     (bench.leaders[0], bench.epoch) = (Some(2), 2);
-    bench.pass(ms(2_400));
-    bench.settle();
+    bench.pass_and_settle(ms(2_400));
     assert_eq!(bench.request().to, NodeId(2));
 }
 
@@ -145,8 +134,7 @@ fn older_metadata_does_not_undo_newer() {
     // (epoch, leader announced, leader used)
     for (epoch, announced, used) in [(3, 2, 2), (2, 1, 2), (3, 2, 2), (4, 1, 1)] {
         (bench.leaders[0], bench.epoch) = (Some(announced), epoch);
-        bench.pass(ms(301_000));
-        bench.settle();
+        bench.pass_and_settle(ms(301_000));
         bench.send("a");
         let sent = bench.request();
         assert_eq!(sent.to, NodeId(used), "after epoch {epoch}");

@@ -198,20 +198,17 @@ fn every_error_code_as_an_answer() {
         for error in ALL.iter().copied() {
             let (plain, with_ids, excludes) = row(error);
             let outcome = if idempotent { with_ids } else { plain };
-            let mut bench = Bench::warm(
-                ProducerConfig {
-                    enable_idempotence: idempotent,
-                    ..config()
-                },
-                1,
-            );
+            let settings = ProducerConfig {
+                enable_idempotence: idempotent,
+                ..config()
+            };
+            let mut bench = Bench::warm(settings, 1);
             bench.send("a");
             let sent = bench.request();
             bench.reply(&sent, error, (error == ErrorCode::None).then_some(5));
             let results = bench.results();
             bench.settle();
-            bench.pass(ms(200));
-            bench.settle();
+            bench.pass_and_settle(ms(200));
             let again = bench.requests();
             let case = format!("{error:?}, idempotence {idempotent}");
             match outcome {
@@ -273,14 +270,12 @@ fn backoff_doubles_within_its_jitter_up_to_its_end() {
 #[test]
 fn retries_are_counted() {
     for (retries, attempts) in [(0, 1), (1, 2), (3, 4)] {
-        let mut bench = Bench::warm(
-            ProducerConfig {
-                retries,
-                enable_idempotence: false,
-                ..config()
-            },
-            1,
-        );
+        let settings = ProducerConfig {
+            retries,
+            enable_idempotence: false,
+            ..config()
+        };
+        let mut bench = Bench::warm(settings, 1);
         bench.send("a");
         for _ in 0..attempts {
             assert_eq!(bench.results(), []);
@@ -311,13 +306,11 @@ fn a_new_leader_in_the_answer_is_tried_at_once() {
 
 #[test]
 fn a_new_leader_in_the_metadata_ends_the_backoff() {
-    let mut bench = Bench::warm(
-        ProducerConfig {
-            retry_backoff_ms: 1000,
-            ..config()
-        },
-        1,
-    );
+    let settings = ProducerConfig {
+        retry_backoff_ms: 1000,
+        ..config()
+    };
+    let mut bench = Bench::warm(settings, 1);
     bench.pass(ms(1500));
     bench.send("a");
     let sent = bench.request();
@@ -340,8 +333,7 @@ fn the_delivery_timeout_bounds_a_send_wherever_it_is() {
     bench.send("a");
     bench.pass(ms(100));
     let first = bench.request();
-    bench.pass(ms(30_000));
-    bench.settle();
+    bench.pass_and_settle(ms(30_000));
     bench.pass(ms(19_899));
     assert_eq!(bench.results(), []);
     bench.pass(ms(1));
@@ -370,8 +362,7 @@ fn the_delivery_timeout_bounds_a_send_wherever_it_is() {
     let since = bench.now;
     while bench.producer.pending() > 0 {
         let at = bench.producer.deadline().unwrap();
-        bench.pass(at.since(bench.now));
-        bench.settle();
+        bench.pass_and_settle(at.since(bench.now));
     }
     assert_eq!(bench.now.since(since), ms(50_000));
     assert_eq!(bench.results(), [Err((ErrorCode::RequestTimedOut, false))]);
@@ -380,15 +371,13 @@ fn the_delivery_timeout_bounds_a_send_wherever_it_is() {
 /// Kafka's `RecordAccumulator.splitAndReenqueue`: the halves count as never sent.
 #[test]
 fn the_halves_of_a_batch_have_all_of_its_retries() {
-    let mut bench = Bench::warm(
-        ProducerConfig {
-            enable_idempotence: false,
-            retries: 1,
-            linger_ms: 10,
-            ..config()
-        },
-        1,
-    );
+    let settings = ProducerConfig {
+        enable_idempotence: false,
+        retries: 1,
+        linger_ms: 10,
+        ..config()
+    };
+    let mut bench = Bench::warm(settings, 1);
     bench.send("a");
     bench.send("b");
     bench.pass(ms(10));
@@ -402,14 +391,12 @@ fn the_halves_of_a_batch_have_all_of_its_retries() {
 #[test]
 fn an_uncompressed_batch_that_is_too_large_is_split_into_itself() {
     for idempotent in [false, true] {
-        let mut bench = Bench::warm(
-            ProducerConfig {
-                enable_idempotence: idempotent,
-                linger_ms: 10,
-                ..config()
-            },
-            1,
-        );
+        let settings = ProducerConfig {
+            enable_idempotence: idempotent,
+            linger_ms: 10,
+            ..config()
+        };
+        let mut bench = Bench::warm(settings, 1);
         for value in ["a", "b", "c", "d", "e"] {
             bench.send(value);
         }
@@ -426,13 +413,7 @@ fn an_uncompressed_batch_that_is_too_large_is_split_into_itself() {
 
 #[test]
 fn kafka_4_4_splits_a_batch_until_it_fits() {
-    let mut bench = Bench::warm(
-        ProducerConfig {
-            linger_ms: 10,
-            ..config()
-        },
-        1,
-    );
+    let mut bench = Bench::warm(lingering(10), 1);
     bench.producer.version = KafkaVersion::V4_4;
     for value in ["a", "b", "c"] {
         bench.send(value);

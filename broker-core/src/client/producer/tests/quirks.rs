@@ -14,10 +14,7 @@ fn quirky(config: ProducerConfig, partitions: usize, name: Option<&str>) -> Benc
 }
 
 fn to(partition: i32, value: &str) -> ProducerRecord {
-    ProducerRecord {
-        partition: Some(PartitionIndex(partition)),
-        ..record(value)
-    }
+    record_to(partition, value)
 }
 
 #[test]
@@ -33,8 +30,7 @@ fn sequence_reset_on_metadata_loss() {
         response.topics.clear();
         bench.respond(&request, response.into());
         bench.send("a");
-        bench.pass(ms(1_000));
-        bench.settle();
+        bench.pass_and_settle(ms(1_000));
         assert_eq!(bench.request().sequences(), [(sequence, 1)], "{quirk:?}");
     }
 }
@@ -50,18 +46,14 @@ fn sequence_burned_for_unsent() {
         let mut bench = quirky(config, 1, quirk);
         bench.lose(1);
         bench.leaders[0] = None;
-        bench.pass(ms(200));
-        bench.settle();
+        bench.pass_and_settle(ms(200));
         bench.send("never sent");
-        bench.pass(ms(500));
-        bench.settle();
-        bench.pass(ms(600));
-        bench.settle();
+        bench.pass_and_settle(ms(500));
+        bench.pass_and_settle(ms(600));
         assert_eq!(bench.results(), [Err((ErrorCode::RequestTimedOut, false))]);
         (bench.leaders[0], bench.epoch) = (Some(1), 1);
         bench.send("next");
-        bench.pass(ms(900));
-        bench.settle();
+        bench.pass_and_settle(ms(900));
         assert_eq!(bench.request().sequences(), [(sequence, 1)], "{quirk:?}");
     }
 }
@@ -74,10 +66,7 @@ fn inflight_accounting() {
         (Some("inflight-accounting"), vec![("b", 1), ("a", 2)]),
     ];
     for (quirk, order) in rows {
-        let config = ProducerConfig {
-            linger_ms: 10,
-            ..config()
-        };
+        let config = lingering(10);
         let mut bench = quirky(config, 1, quirk);
         bench.send("a");
         bench.producer.flush(bench.now());
@@ -86,8 +75,7 @@ fn inflight_accounting() {
         bench.lose(1);
         let mut sent = Vec::new();
         for _ in 0..10 {
-            bench.pass(ms(50));
-            bench.settle();
+            bench.pass_and_settle(ms(50));
             for request in bench.requests() {
                 let value = alloc::string::String::from_utf8(request.values()[0].clone()).unwrap();
                 sent.push((value, request.sequences()[0].0));
@@ -138,10 +126,7 @@ fn buffer_reused_in_flight() {
 fn flush_misses_split_batch() {
     // (quirk, the number of incomplete sends while the halves are in flight)
     for (quirk, pending) in [(None, 2), (Some("flush-misses-split-batch"), 0)] {
-        let config = ProducerConfig {
-            linger_ms: 100,
-            ..config()
-        };
+        let config = lingering(100);
         let mut bench = quirky(config, 1, quirk);
         bench.send("a");
         bench.send("b");

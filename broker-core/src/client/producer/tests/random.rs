@@ -243,10 +243,7 @@ fn run(seed: u64, faults: Faults, config: ProducerConfig) -> (World, Vec<(SendId
     for nth in 0..1500u64 {
         if nth % 4 == 0 && sends.len() < 300 {
             let partition = world.rng.below(partitions as u64) as usize;
-            let record = ProducerRecord {
-                partition: Some(PartitionIndex(partition as i32)),
-                ..record(&format!("{}", sends.len()))
-            };
+            let record = record_to(partition as i32, &format!("{}", sends.len()));
             let id = world.bench.producer.send(world.bench.now(), &record).unwrap();
             sends.push((id, partition));
         }

@@ -6,8 +6,9 @@ use alloc::string::String;
 
 use super::*;
 use crate::config::{BrokerConfig, Quirks};
+use crate::fixtures;
 use crate::group::bench::{Bench, group};
-use crate::protocol::{HeartbeatRequest, LeaveGroupRequest, SyncGroupRequest};
+use crate::protocol::SyncGroupRequest;
 use crate::types::PartitionIndex;
 
 /// Drives a classic group on a [`Bench`], with members that tests refer to by name.
@@ -22,10 +23,8 @@ fn subscription_to(topics: &[&str], user_data: &str) -> Bytes {
     let topics = topics.iter().map(|topic| TopicName::from(*topic)).collect();
     let user_data = Some(Bytes::copy_from_slice(user_data.as_bytes()));
     Subscription {
-        topics,
         user_data,
-        owned: Vec::new(),
-        generation: GroupEpoch::NONE,
+        ..fixtures::subscription(topics)
     }
     .encode()
 }
@@ -59,13 +58,14 @@ impl Driver {
     /// A JoinGroup for `name`. Members whose names begin with `s` are static.
     fn join_request(&self, name: &'static str) -> JoinGroupRequest {
         JoinGroupRequest {
-            group: group(),
-            session_timeout: Duration::from_secs(10),
-            rebalance_timeout: Duration::from_secs(60),
             member: self.ids.get(name).cloned(),
             instance: name.starts_with('s').then(|| GroupInstanceId::from(name)),
-            protocol_type: "consumer".into(),
-            protocols: [(AssignorName::from("range"), subscription_to(&["t"], ""))].into(),
+            ..fixtures::join_group(
+                group(),
+                Duration::from_secs(10),
+                Duration::from_secs(60),
+                [(AssignorName::from("range"), subscription_to(&["t"], ""))].into(),
+            )
         }
     }
 
@@ -101,14 +101,12 @@ impl Driver {
         let assignments = assignments
             .iter()
             .map(|(name, partitions)| (self.id(name), assignment(partitions)));
-        let request = SyncGroupRequest {
-            group: group(),
-            generation: GroupEpoch(self.generation),
-            member: self.id(name),
-            instance: None,
-            protocol: None,
-            assignments: assignments.collect(),
-        };
+        let request = fixtures::sync_group(
+            group(),
+            GroupEpoch(self.generation),
+            self.id(name),
+            assignments.collect(),
+        );
         self.bench.send(Request::SyncGroup(request))
     }
 
@@ -132,12 +130,7 @@ impl Driver {
 
     fn heartbeat(&mut self, name: &'static str) -> ErrorCode {
         let (generation, member) = (GroupEpoch(self.generation), self.id(name));
-        let request = HeartbeatRequest {
-            group: group(),
-            generation,
-            member,
-            instance: None,
-        };
+        let request = fixtures::heartbeat(group(), generation, member, None);
         match self.bench.call(Request::Heartbeat(request)) {
             Some(Response::Heartbeat(response)) => response.error,
             other => panic!("{other:?} to a heartbeat"),
@@ -145,11 +138,7 @@ impl Driver {
     }
 
     fn leave(&mut self, name: &'static str) -> ErrorCode {
-        let request = LeaveGroupRequest {
-            group: group(),
-            member: Some(self.id(name)),
-            instance: None,
-        };
+        let request = fixtures::leave_group(group(), Some(self.id(name)), None);
         match self.bench.call(Request::LeaveGroup(request)) {
             Some(Response::LeaveGroup(response)) => response.error,
             other => panic!("{other:?} to a leave"),

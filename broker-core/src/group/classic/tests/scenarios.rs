@@ -1,4 +1,5 @@
 use super::*;
+use crate::fixtures;
 
 const SECOND: u64 = 1_000;
 
@@ -146,14 +147,7 @@ fn who_is_silent_is_out() {
     driver.bring_to(GroupState::Stable);
     driver.bench.pass_ms(8 * SECOND);
     assert_eq!(driver.heartbeat("a"), ErrorCode::None);
-    let commit = OffsetCommitRequest {
-        group: group(),
-        generation_id_or_member_epoch: GroupEpoch(1),
-        member: Some(driver.id("s")),
-        instance: None,
-        partitions: Vec::new(),
-        is_classic_only: false,
-    };
+    let commit = fixtures::offset_commit(group(), GroupEpoch(1), Some(driver.id("s")), Vec::new());
     driver.bench.groups.committed(driver.bench.now, &commit);
     driver.bench.take_events();
     driver.bench.pass_ms(2 * SECOND);
@@ -295,12 +289,7 @@ fn a_static_member_comes_back_without_a_rebalance() {
     );
     assert_eq!(driver.heartbeat("b"), ErrorCode::None);
     assert_eq!(driver.heartbeat("s"), ErrorCode::None);
-    let fenced = HeartbeatRequest {
-        group: group(),
-        generation: GroupEpoch(1),
-        member: old,
-        instance: Some(GroupInstanceId::from("s")),
-    };
+    let fenced = fixtures::heartbeat(group(), GroupEpoch(1), old, Some(GroupInstanceId::from("s")));
     let Some(Response::Heartbeat(response)) = driver.bench.call(Request::Heartbeat(fenced)) else {
         panic!("no answer")
     };

@@ -4,6 +4,7 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::fixtures;
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -116,17 +117,15 @@ impl Fleet {
                         assignments[taker].1.push(index as i32);
                     }
                 }
-                let request = SyncGroupRequest {
-                    group: group(),
-                    generation: response.generation,
-                    member: response.member.expect("success names the member"),
-                    instance: None,
-                    protocol: None,
-                    assignments: assignments
+                let request = fixtures::sync_group(
+                    group(),
+                    response.generation,
+                    response.member.expect("success names the member"),
+                    assignments
                         .into_iter()
                         .map(|(id, owned)| (id, assignment(&owned)))
                         .collect(),
-                };
+                );
                 process.phase = Phase::Syncing(self.driver.bench.send(Request::SyncGroup(request)));
             }
             ErrorCode::MemberIdRequired => {
@@ -160,12 +159,12 @@ impl Fleet {
         let Some(process) = &mut self.processes[who] else {
             return;
         };
-        let request = HeartbeatRequest {
-            group: group(),
-            generation: GroupEpoch(process.generation),
-            member: process.id.clone().expect("it has joined"),
-            instance: None,
-        };
+        let request = fixtures::heartbeat(
+            group(),
+            GroupEpoch(process.generation),
+            process.id.clone().expect("it has joined"),
+            None,
+        );
         let Some(Response::Heartbeat(response)) = self.driver.bench.call(Request::Heartbeat(request)) else {
             return;
         };
@@ -203,11 +202,7 @@ impl Fleet {
             }
             Step::Leave(who) => {
                 if let Some(Process { id: Some(id), .. }) = self.processes[who].take() {
-                    let request = LeaveGroupRequest {
-                        group: group(),
-                        member: Some(id),
-                        instance: None,
-                    };
+                    let request = fixtures::leave_group(group(), Some(id), None);
                     self.driver.bench.call(Request::LeaveGroup(request));
                 }
             }

@@ -1,8 +1,9 @@
 //! Table tests: the error that each request gets in each group state.
 
 use super::*;
+use crate::fixtures;
 use crate::machine::Now;
-use crate::protocol::{OffsetCommitRequest, OffsetFetchRequest};
+use crate::protocol::OffsetCommitRequest;
 use GroupState::{CompletingRebalance, Dead, Empty, PreparingRebalance, Stable};
 
 /// The request fields that a row sets, as in `member=a generation=1 instance=s`.
@@ -125,24 +126,11 @@ fn requests() {
         let (generation, instance) = (words.generation, words.instance);
         let sent = match request {
             "sync" => Request::SyncGroup(SyncGroupRequest {
-                group: group(),
-                generation,
-                member,
                 instance,
-                protocol: None,
-                assignments: Vec::new(),
+                ..fixtures::sync_group(group(), generation, member, Vec::new())
             }),
-            "heartbeat" => Request::Heartbeat(HeartbeatRequest {
-                group: group(),
-                generation,
-                member,
-                instance,
-            }),
-            "leave" => Request::LeaveGroup(LeaveGroupRequest {
-                group: group(),
-                member: words.member,
-                instance,
-            }),
+            "heartbeat" => Request::Heartbeat(fixtures::heartbeat(group(), generation, member, instance)),
+            "leave" => Request::LeaveGroup(fixtures::leave_group(group(), words.member, instance)),
             _ => Request::from(JoinGroupRequest {
                 member: words.member,
                 instance,
@@ -279,25 +267,15 @@ fn commits() {
         driver.bring_to(state);
         let words = fields(&driver, text);
         let request = OffsetCommitRequest {
-            group: group(),
-            generation_id_or_member_epoch: words.generation,
-            member: words.member,
             instance: words.instance,
-            partitions: Vec::new(),
-            is_classic_only: false,
+            ..fixtures::offset_commit(group(), words.generation, words.member, Vec::new())
         };
         assert_eq!(
             driver.bench.groups.validate_commit(&request),
             expected,
             "{state:?}: {text}"
         );
-        let fetch = OffsetFetchRequest {
-            group: group(),
-            member: None,
-            member_epoch: GroupEpoch::NONE,
-            partitions: None,
-            require_stable: false,
-        };
+        let fetch = fixtures::offset_fetch(group(), None);
         assert_eq!(driver.bench.groups.validate_fetch(&fetch), Ok(()), "{state:?}");
         if text == "member=a generation=last" {
             let quirks = Quirks {

@@ -4,8 +4,9 @@ use bytes::Bytes;
 
 use super::*;
 use crate::config::MigrationPolicy;
+use crate::fixtures;
 use crate::protocol::consumer_protocol::{Assignment, Subscription};
-use crate::protocol::{HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, SyncGroupRequest};
+use crate::protocol::{JoinGroupRequest, JoinGroupResponse};
 use crate::types::PartitionIndex;
 
 /// A member of the classic protocol, with a cooperative assignor.
@@ -42,13 +43,13 @@ fn join_request(old: &Classic) -> JoinGroupRequest {
         generation: old.generation,
     };
     JoinGroupRequest {
-        group: group(),
-        session_timeout: Duration::from_secs(10),
-        rebalance_timeout: Duration::from_secs(60),
         member: old.id.clone(),
-        instance: None,
-        protocol_type: "consumer".into(),
-        protocols: [(AssignorName::from("cooperative-sticky"), subscription.encode())].into(),
+        ..fixtures::join_group(
+            group(),
+            Duration::from_secs(10),
+            Duration::from_secs(60),
+            [(AssignorName::from("cooperative-sticky"), subscription.encode())].into(),
+        )
     }
 }
 
@@ -86,14 +87,7 @@ impl Driver {
     }
 
     fn sync_with(&mut self, old: &mut Classic, assignments: Vec<(MemberId, Bytes)>) -> ErrorCode {
-        let request = SyncGroupRequest {
-            group: group(),
-            generation: old.generation,
-            member: old.id(),
-            instance: None,
-            protocol: None,
-            assignments,
-        };
+        let request = fixtures::sync_group(group(), old.generation, old.id(), assignments);
         let Some(Response::SyncGroup(response)) = self.bench.call(Request::SyncGroup(request)) else {
             panic!("no answer to a sync")
         };
@@ -120,12 +114,7 @@ impl Driver {
     }
 
     fn classic_beat(&mut self, old: &Classic) -> ErrorCode {
-        let request = HeartbeatRequest {
-            group: group(),
-            generation: old.generation,
-            member: old.id(),
-            instance: None,
-        };
+        let request = fixtures::heartbeat(group(), old.generation, old.id(), None);
         match self.bench.call(Request::Heartbeat(request)) {
             Some(Response::Heartbeat(response)) => response.error,
             other => panic!("{other:?} to a heartbeat"),
@@ -133,11 +122,7 @@ impl Driver {
     }
 
     fn classic_leave(&mut self, member: MemberId) -> ErrorCode {
-        let request = LeaveGroupRequest {
-            group: group(),
-            member: Some(member),
-            instance: None,
-        };
+        let request = fixtures::leave_group(group(), Some(member), None);
         match self.bench.call(Request::LeaveGroup(request)) {
             Some(Response::LeaveGroup(response)) => response.error,
             other => panic!("{other:?} to a leave"),
@@ -424,8 +409,7 @@ fn an_upgrade_frees_what_a_cooperative_member_has_yet_to_revoke() {
 
 #[test]
 fn a_classic_member_with_an_id_cannot_join_as_an_unknown_instance() {
-    let mut driver = Driver::new();
-    driver.join("a", "t");
+    let mut driver = Driver::with_members(&[("a", "t")]);
     for (member, errors) in [(Some("old"), &[ErrorCode::UnknownMemberId][..]), (None, &[])] {
         let request = JoinGroupRequest {
             member: member.map(MemberId::from),

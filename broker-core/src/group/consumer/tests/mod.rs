@@ -8,6 +8,7 @@ use alloc::string::String;
 
 use super::*;
 use crate::config::Quirks;
+use crate::fixtures;
 use crate::group::bench::{Bench, group};
 use crate::protocol::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, Request, Response};
 use crate::types::AssignorName;
@@ -48,6 +49,15 @@ impl Driver {
         Driver::with(BrokerConfig::default(), Quirks::default())
     }
 
+    /// A group that these members have joined in order, each with its subscription.
+    fn with_members(members: &[(&'static str, &'static str)]) -> Driver {
+        let mut driver = Driver::new();
+        for (name, subscription) in members {
+            driver.join(name, subscription);
+        }
+        driver
+    }
+
     fn with(config: BrokerConfig, quirks: Quirks) -> Driver {
         Driver {
             bench: Bench::new(config, quirks),
@@ -60,15 +70,8 @@ impl Driver {
     fn request(&self, name: &str) -> ConsumerGroupHeartbeatRequest {
         let epoch = self.members.get(name).map_or(0, |known| known.epoch);
         ConsumerGroupHeartbeatRequest {
-            group: group(),
-            member: MemberId::from(name),
-            member_epoch: GroupEpoch(epoch),
             instance: name.starts_with('s').then(|| GroupInstanceId::from(&name[..2])),
-            rebalance_timeout: None,
-            subscribed_topics: None,
-            subscribed_topic_regex: None,
-            server_assignor: None,
-            owned: None,
+            ..fixtures::consumer_heartbeat(group(), MemberId::from(name), GroupEpoch(epoch))
         }
     }
 

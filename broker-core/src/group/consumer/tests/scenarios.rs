@@ -79,9 +79,7 @@ fn a_newcomer_that_is_believed() {
 
 #[test]
 fn a_lost_answer_costs_nothing() {
-    let mut driver = Driver::new();
-    driver.join("a", "t");
-    driver.join("b", "t");
+    let mut driver = Driver::with_members(&[("a", "t"), ("b", "t")]);
     driver.beat("a");
     // The responses to two reports in a row are lost.
     let before = driver.members["a"].clone();
@@ -111,9 +109,7 @@ fn a_lost_answer_costs_nothing() {
 
 #[test]
 fn a_member_can_join_again_only_from_its_first_epoch() {
-    let mut driver = Driver::new();
-    driver.join("a", "t");
-    driver.join("b", "t");
+    let mut driver = Driver::with_members(&[("a", "t"), ("b", "t")]);
     driver.settle();
     assert_eq!(driver.join("a", "t").error, ErrorCode::FencedMemberEpoch);
     // A repeated join succeeds, since the first response may have been lost.
@@ -124,9 +120,7 @@ fn a_member_can_join_again_only_from_its_first_epoch() {
 
 #[test]
 fn who_is_silent_is_out() {
-    let mut driver = Driver::new();
-    driver.join("a", "t");
-    driver.join("b", "t");
+    let mut driver = Driver::with_members(&[("a", "t"), ("b", "t")]);
     driver.settle();
     driver.bench.take_events();
     driver.bench.pass_ms(44 * SECOND);
@@ -143,9 +137,7 @@ fn who_is_silent_is_out() {
 
 #[test]
 fn who_does_not_release_in_time_is_out() {
-    let mut driver = Driver::new();
-    driver.join("a", "t");
-    driver.join("b", "t");
+    let mut driver = Driver::with_members(&[("a", "t"), ("b", "t")]);
     driver.beat("a");
     for _ in 0..11 {
         driver.bench.pass_ms(5 * SECOND);
@@ -162,9 +154,7 @@ fn who_does_not_release_in_time_is_out() {
     driver.beat("b");
     assert_eq!(driver.owned("b"), "t0 t1 t2 t3");
     // A member that revokes in time stays in the group.
-    let mut driver = Driver::new();
-    driver.join("a", "t");
-    driver.join("b", "t");
+    let mut driver = Driver::with_members(&[("a", "t"), ("b", "t")]);
     driver.beat("a");
     driver.report("a");
     for _ in 0..20 {
@@ -175,9 +165,7 @@ fn who_does_not_release_in_time_is_out() {
 
 #[test]
 fn a_static_member_goes_and_comes_back() {
-    let mut driver = Driver::new();
-    driver.join("a", "t");
-    driver.join("s1a", "t");
+    let mut driver = Driver::with_members(&[("a", "t"), ("s1a", "t")]);
     driver.settle();
     let kept = driver.owned("s1a");
     assert_eq!(driver.leave("s1a", GroupEpoch::LEAVE_STATIC), ErrorCode::None);
@@ -219,9 +207,7 @@ fn a_static_member_goes_and_comes_back() {
 /// A static member that leaves has implicitly completed its pending revocation.
 #[test]
 fn a_static_member_goes_in_the_middle_of_a_rebalance() {
-    let mut driver = Driver::new();
-    driver.join("s1a", "t");
-    driver.join("b", "t");
+    let mut driver = Driver::with_members(&[("s1a", "t"), ("b", "t")]);
     driver.beat("s1a");
     driver.leave("s1a", GroupEpoch::LEAVE_STATIC);
     driver.beat("b");
@@ -232,9 +218,7 @@ fn a_static_member_goes_in_the_middle_of_a_rebalance() {
 
 #[test]
 fn subscriptions_change() {
-    let mut driver = Driver::new();
-    driver.join("a", "t");
-    driver.join("b", "t u");
+    let mut driver = Driver::with_members(&[("a", "t"), ("b", "t u")]);
     driver.settle();
     assert_eq!(driver.owned("b"), "t3 u0 u1");
     let request = ConsumerGroupHeartbeatRequest {
@@ -317,8 +301,7 @@ fn a_member_subscribes_to_what_matches_its_pattern() {
 
 #[test]
 fn topics_grow_come_and_go() {
-    let mut driver = Driver::new();
-    driver.join("a", "t later");
+    let mut driver = Driver::with_members(&[("a", "t later")]);
     driver.settle();
     assert_eq!((driver.epoch("a"), driver.owned("a")), (1, "t0 t1 t2 t3".into()));
     let topic = |name: &str, id, count| (TopicName::from(name), (TopicId(id), count));
@@ -358,9 +341,7 @@ fn the_assignor_is_the_one_that_most_ask_for() {
 
 #[test]
 fn a_failover_in_the_middle_of_a_rebalance() {
-    let mut driver = Driver::new();
-    driver.join("a", "t");
-    driver.join("b", "t");
+    let mut driver = Driver::with_members(&[("a", "t"), ("b", "t")]);
     driver.beat("a");
     driver.bench.failover();
     assert_eq!(driver.beat("b").assignment, None, "a has still to release");
@@ -387,8 +368,7 @@ fn a_failover_in_the_middle_of_a_rebalance() {
 
 #[test]
 fn a_log_that_fails_changes_nothing() {
-    let mut driver = Driver::new();
-    driver.join("a", "t");
+    let mut driver = Driver::with_members(&[("a", "t")]);
     driver.bench.take_events();
     driver.bench.log_fails = true;
     let request = Request::from(driver.join_request("b", "t"));

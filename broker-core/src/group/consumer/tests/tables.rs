@@ -1,16 +1,12 @@
 //! Table tests: the error that each request gets in each group state.
 
 use super::*;
-use crate::protocol::{
-    HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, OffsetCommitRequest, OffsetFetchRequest, SyncGroupRequest,
-};
+use crate::fixtures;
+use crate::protocol::{JoinGroupRequest, OffsetFetchRequest};
 
 /// A group of `a` and the static `s1a`, both at epoch 4 with previous epoch 3. `a` owns t0 and t1.
 fn driver() -> Driver {
-    let mut driver = Driver::new();
-    driver.join("a", "t");
-    driver.join("s1a", "t");
-    driver.join("c", "t");
+    let mut driver = Driver::with_members(&[("a", "t"), ("s1a", "t"), ("c", "t")]);
     driver.settle();
     assert_eq!(driver.epoch("a"), 3);
     assert_eq!(driver.leave("c", GroupEpoch::NONE), ErrorCode::None);
@@ -155,25 +151,16 @@ fn commits_and_fetches() {
     ] {
         let crew = driver();
         let member = member.map(MemberId::from);
-        let request = OffsetCommitRequest {
-            group: group(),
-            generation_id_or_member_epoch: GroupEpoch(epoch),
-            member: member.clone(),
-            instance: None,
-            partitions: Vec::new(),
-            is_classic_only: false,
-        };
+        let request = fixtures::offset_commit(group(), GroupEpoch(epoch), member.clone(), Vec::new());
         assert_eq!(
             crew.bench.groups.validate_commit(&request),
             commit,
             "{member:?} at {epoch}"
         );
         let request = OffsetFetchRequest {
-            group: group(),
             member: member.clone(),
             member_epoch: GroupEpoch(epoch),
-            partitions: None,
-            require_stable: false,
+            ..fixtures::offset_fetch(group(), None)
         };
         assert_eq!(
             crew.bench.groups.validate_fetch(&request),
@@ -182,13 +169,13 @@ fn commits_and_fetches() {
         );
     }
     let mut crew = driver();
-    let commit = |epoch| OffsetCommitRequest {
-        group: group(),
-        generation_id_or_member_epoch: GroupEpoch(epoch),
-        member: (epoch >= 0).then(|| MemberId::from("a")),
-        instance: None,
-        partitions: Vec::new(),
-        is_classic_only: false,
+    let commit = |epoch| {
+        fixtures::offset_commit(
+            group(),
+            GroupEpoch(epoch),
+            (epoch >= 0).then(|| MemberId::from("a")),
+            Vec::new(),
+        )
     };
     crew.leave("a", GroupEpoch::NONE);
     crew.leave("s1a", GroupEpoch::NONE);
@@ -235,13 +222,13 @@ fn positions_that_may_grow_old() {
 
 fn classic_join(member: Option<&str>) -> JoinGroupRequest {
     JoinGroupRequest {
-        group: group(),
-        session_timeout: Duration::from_secs(10),
-        rebalance_timeout: Duration::from_secs(60),
         member: member.map(MemberId::from),
-        instance: None,
-        protocol_type: "consumer".into(),
-        protocols: [(AssignorName::from("range"), bytes::Bytes::new())].into(),
+        ..fixtures::join_group(
+            group(),
+            Duration::from_secs(10),
+            Duration::from_secs(60),
+            [(AssignorName::from("range"), bytes::Bytes::new())].into(),
+        )
     }
 }
 
@@ -254,25 +241,9 @@ fn the_other_protocol() {
     let requests = [
         Request::from(classic_join(None)),
         Request::from(classic_join(Some("a"))),
-        Request::SyncGroup(SyncGroupRequest {
-            group: group(),
-            generation,
-            member: member.clone(),
-            instance: None,
-            protocol: None,
-            assignments: Vec::new(),
-        }),
-        Request::Heartbeat(HeartbeatRequest {
-            group: group(),
-            generation,
-            member: member.clone(),
-            instance: None,
-        }),
-        Request::LeaveGroup(LeaveGroupRequest {
-            group: group(),
-            member: Some(member),
-            instance,
-        }),
+        Request::SyncGroup(fixtures::sync_group(group(), generation, member.clone(), Vec::new())),
+        Request::Heartbeat(fixtures::heartbeat(group(), generation, member.clone(), None)),
+        Request::LeaveGroup(fixtures::leave_group(group(), Some(member), instance)),
     ];
     let errors = requests.map(|request| match crew.bench.call(request) {
         Some(Response::JoinGroup(response)) => response.error,
@@ -324,11 +295,7 @@ fn the_other_protocol() {
     crew.bench.send(Request::from(join));
     crew.bench.pass_ms(3_000);
     assert_eq!(crew.join("a", "t").error, ErrorCode::GroupIdNotFound);
-    let leave = LeaveGroupRequest {
-        group: group(),
-        member: response.member,
-        instance: None,
-    };
+    let leave = fixtures::leave_group(group(), response.member, None);
     crew.bench.call(Request::LeaveGroup(leave));
     let response = crew.join("a", "t");
     assert_eq!(

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::config::KafkaVersion::{V4_1, V4_4};
+use crate::fixtures;
 use crate::protocol::OffsetAndMetadata;
 use crate::types::Offset;
 
@@ -95,14 +96,7 @@ fn an_older_epoch_commits_only_partitions_that_were_held_since() {
             let offsets = partitions(names)
                 .into_iter()
                 .map(|partition| (partition, OffsetAndMetadata::at(Offset(1))));
-            let request = OffsetCommitRequest {
-                group: group(),
-                generation_id_or_member_epoch: older,
-                member: Some("a".into()),
-                instance: None,
-                partitions: offsets.collect(),
-                is_classic_only: false,
-            };
+            let request = fixtures::offset_commit(group(), older, Some("a".into()), offsets.collect());
             assert_eq!(
                 crew.bench.groups.validate_commit(&request).is_ok(),
                 is_accepted,

@@ -1,7 +1,8 @@
 //! Tests of loading the log, with slow and failing disk reads.
 
 use super::*;
-use crate::protocol::{BatchBuilder, Compacted, HeartbeatRequest, LeaveGroupRequest};
+use crate::fixtures;
+use crate::protocol::{BatchBuilder, Compacted, HeartbeatResponse, LeaveGroupResponse};
 use crate::types::{MemberId, Timestamp};
 
 fn small_segments() -> TopicConfig {
@@ -113,25 +114,12 @@ fn what_is_said_while_loading() {
     bench.reads = None;
     bench.lead(&[1], &[1]);
     let (group, member) = (GroupId::from(GROUP), MemberId::from("m"));
-    let heartbeat = HeartbeatRequest {
-        group: group.clone(),
-        generation: GroupEpoch(1),
-        member: member.clone(),
-        instance: None,
-    };
+    let heartbeat = fixtures::heartbeat(group.clone(), GroupEpoch(1), member.clone(), None);
     // As in Kafka, heartbeats succeed during loading, since the member can only carry on anyway.
-    let Response::Heartbeat(body) = bench.call(heartbeat) else {
-        panic!("another answer")
-    };
+    let body = HeartbeatResponse::try_from(bench.call(heartbeat)).unwrap();
     assert_eq!(body.error, ErrorCode::None);
-    let leave = LeaveGroupRequest {
-        group,
-        member: Some(member),
-        instance: None,
-    };
-    let Response::LeaveGroup(body) = bench.call(leave) else {
-        panic!("another answer")
-    };
+    let leave = fixtures::leave_group(group, Some(member), None);
+    let body = LeaveGroupResponse::try_from(bench.call(leave)).unwrap();
     assert_eq!(body.error, ErrorCode::CoordinatorLoadInProgress);
     assert_eq!(bench.commit(6), ErrorCode::CoordinatorLoadInProgress);
 }

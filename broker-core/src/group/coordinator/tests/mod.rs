@@ -13,24 +13,20 @@ use bytes::Bytes;
 use super::{GroupCoordinator, partition_for};
 use crate::config::{BrokerConfig, Quirks, TopicConfig};
 use crate::disk::{DiskError, DiskOp, DiskReply, FileName, OpId};
+use crate::fixtures;
 use crate::group::Topics;
-use crate::machine::{ConnectionId, Context, HaltReason, Instant, Now, Outbox, Output, ReplyTo, RequestId};
+use crate::machine::{ConnectionId, Context, HaltReason, Instant, Now, Outbox, Output, RequestId};
 use crate::protocol::{
-    ConsumerGroupHeartbeatRequest, ErrorCode, OffsetAndMetadata, OffsetCommitRequest, OffsetFetchRequest, RecordBatch,
-    Request, Response,
+    ConsumerGroupHeartbeatRequest, ErrorCode, OffsetAndMetadata, OffsetCommitRequest, OffsetCommitResponse,
+    OffsetFetchRequest, OffsetFetchResponse, RecordBatch, Request, Response,
 };
 use crate::random::Random;
 use crate::replica::{PartitionState, Replicas};
 use crate::sorted::SortedMap;
 use crate::trace::{self, Event};
-use crate::types::{
-    BrokerEpoch, GroupEpoch, GroupId, LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicId, TopicName, TopicPartition,
-};
+use crate::types::{BrokerEpoch, GroupEpoch, GroupId, NodeId, Offset, TopicId, TopicName, TopicPartition};
 
-const OFFSETS: TopicPartition = TopicPartition {
-    topic: TopicId(100),
-    partition: crate::types::PartitionIndex(0),
-};
+const OFFSETS: TopicPartition = TopicPartition::new(TopicId(100), 0);
 const SECOND: Duration = Duration::from_secs(1);
 const LINGER: Duration = Duration::from_millis(5);
 const GROUP: &str = "workers";
@@ -101,13 +97,7 @@ impl Bench {
             now: Instant(1_000_000_000),
             replicas,
             groups,
-            state: PartitionState {
-                replicas: Vec::new(),
-                isr: Vec::new(),
-                leader: None,
-                leader_epoch: LeaderEpoch(0),
-                partition_epoch: PartitionEpoch(0),
-            },
+            state: fixtures::partition_state(None, Vec::new(), Vec::new()),
             topics: Orders {
                 ids: [TopicId(101)].into(),
                 is_deleted: false,
@@ -194,11 +184,7 @@ impl Bench {
 
     fn send(&mut self, body: impl Into<Request>) -> u64 {
         self.requests += 1;
-        let reply_to = ReplyTo {
-            node: NodeId(9),
-            connection: ConnectionId::Inbound(100),
-            id: RequestId(self.requests),
-        };
+        let reply_to = fixtures::reply_to(NodeId(9), 100, RequestId(self.requests));
         let (body, topics) = (body.into(), self.topics.clone());
         self.with(|replicas, groups, ctx| groups.on_request(ctx, replicas, &topics, reply_to, None, body));
         self.requests
@@ -214,17 +200,13 @@ impl Bench {
 
     fn commit(&mut self, offset: i64) -> ErrorCode {
         let position = OffsetAndMetadata::at(Offset(offset));
-        match self.call(commit_of(GROUP, &[(orders(0), position)])) {
-            Response::OffsetCommit(body) => body.partitions[0].1,
-            other => panic!("{other:?}"),
-        }
+        let body = OffsetCommitResponse::try_from(self.call(commit_of(GROUP, &[(orders(0), position)]))).unwrap();
+        body.partitions[0].1
     }
 
     /// Every stored position of a group.
     fn fetch(&mut self, group: &str) -> Result<Vec<(TopicPartition, i64)>, ErrorCode> {
-        let Response::OffsetFetch(body) = self.call(fetch_of(group, None)) else {
-            panic!("another answer")
-        };
+        let body = OffsetFetchResponse::try_from(self.call(fetch_of(group, None))).unwrap();
         let found = body.partitions.into_iter();
         let found = found.map(|(partition, position)| (partition, position.expect("it is stored").offset.0));
         match body.error {
@@ -275,23 +257,13 @@ fn orders(partition: i32) -> TopicPartition {
 }
 
 fn commit_of(group: &str, positions: &[(TopicPartition, OffsetAndMetadata)]) -> OffsetCommitRequest {
-    OffsetCommitRequest {
-        group: GroupId::from(group),
-        generation_id_or_member_epoch: GroupEpoch::NONE,
-        member: None,
-        instance: None,
-        partitions: positions.to_vec(),
-        is_classic_only: false,
-    }
+    fixtures::offset_commit(GroupId::from(group), GroupEpoch::NONE, None, positions.to_vec())
 }
 
 fn fetch_of(group: &str, partitions: Option<Vec<TopicPartition>>) -> OffsetFetchRequest {
     OffsetFetchRequest {
-        group: GroupId::from(group),
-        member: None,
-        member_epoch: GroupEpoch::NONE,
-        partitions,
         require_stable: true,
+        ..fixtures::offset_fetch(GroupId::from(group), partitions)
     }
 }
 

@@ -4,6 +4,7 @@ use alloc::string::String;
 
 use super::*;
 use crate::config::KafkaVersion;
+use crate::fixtures;
 use crate::protocol::ConsumerGroupHeartbeatResponse;
 
 fn with_metadata(bytes: usize) -> OffsetAndMetadata {
@@ -49,9 +50,7 @@ fn commits_are_stored_position_by_position() {
         ),
     ] {
         let mut bench = Bench::new();
-        let Response::OffsetCommit(body) = bench.call(commit_of(GROUP, &positions)) else {
-            panic!("another answer")
-        };
+        let body = OffsetCommitResponse::try_from(bench.call(commit_of(GROUP, &positions))).unwrap();
         let partitions = positions.iter().map(|(partition, _)| *partition);
         let expected: Vec<_> = partitions.zip(errors.iter().copied()).collect();
         assert_eq!(body.partitions, expected, "{row}");
@@ -96,9 +95,7 @@ fn positions_are_returned_as_asked_for() {
         ),
     ] {
         let requested = requested.map(|indexes| indexes.into_iter().map(orders).collect());
-        let Response::OffsetFetch(body) = bench.call(fetch_of(group, requested)) else {
-            panic!("another answer")
-        };
+        let body = OffsetFetchResponse::try_from(bench.call(fetch_of(group, requested))).unwrap();
         let found = body.partitions.iter();
         let found = found.map(|(partition, position)| (*partition, position.as_ref().map(|position| position.offset)));
         let found: Vec<_> = found.collect();
@@ -165,15 +162,10 @@ fn groups_without_members_and_positions_end() {
     let mut bench = Bench::idle(config, Quirks::default(), TopicConfig::default());
     bench.lead(&[1], &[1]);
     let heartbeat = |epoch| ConsumerGroupHeartbeatRequest {
-        group: GROUP.into(),
-        member: "m".into(),
-        member_epoch: GroupEpoch(epoch),
-        instance: None,
         rebalance_timeout: Some(SECOND),
         subscribed_topics: Some([TopicName::from("orders")].into()),
-        subscribed_topic_regex: None,
-        server_assignor: None,
         owned: Some([].into()),
+        ..fixtures::consumer_heartbeat(GROUP.into(), "m".into(), GroupEpoch(epoch))
     };
     let ended = |bench: &Bench| {
         let ended = bench.events.iter().filter(|event| {
@@ -232,15 +224,10 @@ fn an_older_member_epoch_cannot_commit_for_a_recreated_topic() {
     bench.lead(&[1], &[1]);
     let mut subscribe = |member_epoch, topics: &[&str]| {
         let response = bench.call(ConsumerGroupHeartbeatRequest {
-            group: GROUP.into(),
-            member: "a".into(),
-            member_epoch,
-            instance: None,
             rebalance_timeout: Some(Duration::from_secs(60)),
             subscribed_topics: Some(topics.iter().map(|topic| TopicName::from(*topic)).collect()),
-            subscribed_topic_regex: None,
-            server_assignor: None,
             owned: Some(Vec::new()),
+            ..fixtures::consumer_heartbeat(GROUP.into(), "a".into(), member_epoch)
         });
         ConsumerGroupHeartbeatResponse::try_from(response).unwrap().member_epoch
     };

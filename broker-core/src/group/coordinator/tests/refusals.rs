@@ -1,10 +1,8 @@
 //! Tests of the errors that a coordinator returns.
 
 use super::*;
-use crate::protocol::{
-    Acks, BatchBuilder, ConsumerGroupHeartbeatRequest, HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest,
-    ProduceRequest, SyncGroupRequest,
-};
+use crate::fixtures;
+use crate::protocol::{Acks, BatchBuilder, ConsumerGroupHeartbeatRequest, JoinGroupRequest, SyncGroupRequest};
 use crate::types::{MemberId, Timestamp};
 
 /// The errors follow Kafka's `CoordinatorOperationExceptionHelper`.
@@ -101,47 +99,21 @@ fn every_request(group: &str) -> [Request; 7] {
     let instance = None;
     [
         JoinGroupRequest {
-            group: group.clone(),
-            session_timeout: 10 * SECOND,
-            rebalance_timeout: 10 * SECOND,
             member: Some(member.clone()),
             instance: instance.clone(),
-            protocol_type: "consumer".into(),
-            protocols: Vec::new(),
+            ..fixtures::join_group(group.clone(), 10 * SECOND, 10 * SECOND, Vec::new())
         }
         .into(),
         SyncGroupRequest {
-            group: group.clone(),
-            generation,
-            member: member.clone(),
             instance: instance.clone(),
-            protocol: None,
-            assignments: Vec::new(),
+            ..fixtures::sync_group(group.clone(), generation, member.clone(), Vec::new())
         }
         .into(),
-        HeartbeatRequest {
-            group: group.clone(),
-            generation,
-            member: member.clone(),
-            instance: instance.clone(),
-        }
-        .into(),
-        LeaveGroupRequest {
-            group: group.clone(),
-            member: Some(member.clone()),
-            instance: instance.clone(),
-        }
-        .into(),
+        fixtures::heartbeat(group.clone(), generation, member.clone(), instance.clone()).into(),
+        fixtures::leave_group(group.clone(), Some(member.clone()), instance.clone()).into(),
         ConsumerGroupHeartbeatRequest {
-            group: group.clone(),
-            member,
-            member_epoch: generation,
             instance,
-            rebalance_timeout: None,
-            subscribed_topics: None,
-            subscribed_topic_regex: None,
-            server_assignor: None,
-            owned: None,
+            ..fixtures::consumer_heartbeat(group.clone(), member, generation)
         }
         .into(),
         commit_of(&group.0, &[(orders(0), OffsetAndMetadata::at(Offset(0)))]).into(),
@@ -202,17 +174,8 @@ fn producers_may_not_write_where_coordinators_do() {
     let mut bench = Bench::new();
     let mut builder = BatchBuilder::new();
     builder.push(Timestamp(0), Some(b"key"), Some(b"value"), &[]);
-    let request = ProduceRequest {
-        acks: Acks::All,
-        timeout: SECOND,
-        partitions: [(OFFSETS, builder.build())].into(),
-        transaction: None,
-    };
-    let reply_to = ReplyTo {
-        node: NodeId(9),
-        connection: ConnectionId::Inbound(100),
-        id: RequestId(1),
-    };
+    let request = fixtures::produce(Acks::All, SECOND, [(OFFSETS, builder.build())].into());
+    let reply_to = fixtures::reply_to(NodeId(9), 100, RequestId(1));
     bench.with(|replicas, _, ctx| replicas.on_produce(ctx, reply_to, request));
     let Some(Response::Produce(body)) = bench.responses.remove(&1) else {
         panic!("no answer")

@@ -84,9 +84,7 @@ fn a_commit_below_min_isr_times_out_and_takes_effect_later() {
             require_stable: false,
             ..fetch_of(GROUP, None)
         };
-        let Response::OffsetFetch(body) = bench.call(request) else {
-            panic!("another answer")
-        };
+        let body = OffsetFetchResponse::try_from(bench.call(request)).unwrap();
         body.partitions[0].1.as_ref().map(|position| position.offset.0)
     };
     set_min_isr(&mut bench, 2);

@@ -1,13 +1,13 @@
 //! The classic member's state machine, and its follow-up to each response.
 
 use alloc::vec;
-use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::super::next::Next;
 use super::state::Classic;
 use crate::client::network::Reply;
 use crate::config::ConsumerConfig;
+use crate::fixtures;
 use crate::machine::Instant;
 use crate::protocol::consumer_protocol::Assignment;
 use crate::protocol::{ErrorCode, HeartbeatResponse, JoinGroupResponse, Response, SyncGroupResponse};
@@ -19,13 +19,10 @@ const LATER: Instant = Instant(2_000_000_000);
 
 fn join_reply(error: ErrorCode, member: Option<&str>, leader: Option<&str>) -> Reply {
     let response = JoinGroupResponse {
-        error,
         generation: GroupEpoch(3),
         protocol: Some(AssignorName::from("range")),
         leader: leader.map(MemberId::from),
-        skip_assignment: false,
-        member: member.map(MemberId::from),
-        members: Vec::new(),
+        ..fixtures::join_response(error, member.map(MemberId::from))
     };
     Reply::Response(Response::JoinGroup(response))
 }

@@ -194,10 +194,7 @@ fn a_coordinator_is_looked_up_again_when_its_connection_breaks_or_is_refused() {
 fn only_the_first_partition_is_retried_early_while_the_last_transaction_completes() {
     let mut bench = Bench::begun(transactional(), V1);
     for (partition, pause) in [(0, 20), (1, 100)] {
-        let record = ProducerRecord {
-            partition: Some(PartitionIndex(partition)),
-            ..record("a")
-        };
+        let record = record_to(partition, "a");
         bench.producer.send(bench.now(), &record).unwrap();
         let add = bench.until(A::AddPartitionsToTxn);
         let refused_at = bench.now;

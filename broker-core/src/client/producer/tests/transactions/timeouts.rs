@@ -33,10 +33,7 @@ fn an_overdue_batch_that_fails_with_its_request_gives_its_sequence_number_back()
     bench.pass(ms(2_000));
     assert_eq!(bench.until(A::Produce).sequences(), [(1, 1)]);
     bench.pass(ms(500));
-    let other = ProducerRecord {
-        partition: Some(PartitionIndex(1)),
-        ..record("other")
-    };
+    let other = record_to(1, "other");
     bench.producer.send(bench.now(), &other).unwrap();
     bench.commit().unwrap();
     let add = bench.until(A::AddPartitionsToTxn);
