@@ -13,7 +13,8 @@ pub fn main() {
         println!("cargo::rustc-cfg=virtual_time");
     }
     if os == "linux" {
-        // Not every GCC asks for a build id. Without one, `trial` hashes its whole executable at each start.
+        // Some GCC builds do not make the linker add a build id. Without one, `trial` hashes its executable at each
+        // start.
         println!("cargo::rustc-link-arg=-Wl,--build-id");
     }
 }

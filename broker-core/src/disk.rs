@@ -58,8 +58,8 @@ pub enum FileName {
         /// Distinguishes the deleted segments of a log.
         number: u64,
     },
-    /// `<partition>/<number>.stray`: a segment of a replica that the broker lost while it was down. Nothing reads or
-    /// removes it.
+    /// `<partition>/<number>.stray`: a segment of a replica that was unassigned from the broker while the broker was
+    /// down. Nothing reads or removes it.
     Stray {
         partition: TopicPartition,
         /// Distinguishes the stray segments of a partition.

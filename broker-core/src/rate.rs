@@ -48,7 +48,7 @@ impl Sample {
 #[derive(Clone, Debug)]
 pub(crate) struct Rate {
     windows: Windows,
-    /// A ring with one sample more than there are windows, since the oldest one expires only with its last event.
+    /// A ring with one sample more than there are windows, since a sample expires by its last event, not its start.
     samples: Vec<Sample>,
     current: usize,
 }

@@ -19,7 +19,6 @@ pub struct TopicPattern(PikeVM);
 pub struct InvalidPattern(String);
 
 impl TopicPattern {
-    /// Compiles a pattern.
     pub fn new(text: &str) -> Result<TopicPattern, InvalidPattern> {
         // Names are ASCII.
         let syntax = syntax::Config::new().unicode(false).utf8(false);

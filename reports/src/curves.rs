@@ -1,4 +1,4 @@
-//! Throughput and lag of many seeds over time, from which bands are drawn: the contents of `curves.json`.
+//! `curves.json`: the throughput and lag of many seeds over time, from which their median and range are plotted.
 
 use std::collections::BTreeMap;
 
@@ -83,7 +83,7 @@ impl Curves {
         }
     }
 
-    /// Fills in the bands of an older file, which stored only when each fault began.
+    /// Fills in `fault_bands` for an older file, which stored only when each fault began.
     pub fn migrate(&mut self) {
         let unnamed = |&from: &f64| FaultBand {
             name: "a fault begins".to_owned(),

@@ -18,7 +18,7 @@ pub struct Demands {
     /// The checks and Kafka weaknesses that `allow` lists.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub allowed: BTreeSet<String>,
-    /// The doubts that `allow` accepts, as a map from requirement title to reason.
+    /// The requirements that `allow` permits to go unchecked, as a map from requirement title to reason.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub accepted: BTreeMap<String, String>,
     /// A hash of each part of the system under test. Empty with real programs, whose code is not in the scenario.
@@ -188,8 +188,8 @@ impl Demands {
         sentences
     }
 
-    /// The reason with which `allow` accepts a doubt about the baseline comparison, if any. If the test is weaker, a
-    /// reason that the baseline also has does not count: it was written for an earlier change, and must not hide a new
+    /// The reason, if any, with which `allow` accepts an unchecked baseline comparison. If the test is weaker, a reason
+    /// that the baseline also has does not count: it was written for an earlier change, and must not hide a new
     /// weakening.
     pub fn acceptance(&self, baseline: &Demands, is_weaker: bool) -> Option<&String> {
         let reason = self.accepted.get(BASELINE);
@@ -208,8 +208,8 @@ impl Demands {
         !baseline.design.is_empty() && baseline.design.is_subset(&self.design)
     }
 
-    /// The demands of `other` that no demand of `self` covers, each with how the demand of the same name falls short,
-    /// if there is one. Each demand of `self` covers at most one of `other`.
+    /// The demands of `other` that no demand of `self` is at least as strong as. Each comes with how the demand of the
+    /// same name in `self` falls short, if there is one. Each demand of `self` is matched with at most one of `other`.
     fn shortfalls<'a>(&self, other: &'a Demands) -> Vec<(&'a Demand, Option<String>)> {
         let mut spare = Vec::from_iter(&self.items);
         let mut open = Vec::from_iter(&other.items);

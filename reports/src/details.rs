@@ -68,7 +68,7 @@ pub struct Details {
     /// Throughput, peak lag and recovery times of each trial.
     #[serde(skip_serializing_if = "SeedFigures::is_empty")]
     pub figures: SeedFigures,
-    /// The latencies that end in a consumer, without the records that were sent during start-up.
+    /// The latencies from a send to a consumer, without the records that were sent during start-up.
     #[serde(skip_serializing_if = "Latencies::is_empty")]
     pub steady_latencies: Latencies,
     /// The brokers of each partition at the end of the trial, by topic. Filled only if the trial's timeline was

@@ -40,8 +40,8 @@ pub struct DerivedFault {
     pub took_effect: Count,
 }
 
-/// A count split into earlier hunts and this hunt, so that merging the shards of one corpus counts their inherited part
-/// only once.
+/// A count split into earlier hunts and this hunt. All shards of a hunt inherit the same `earlier` from the corpus, so
+/// merging them must count that part only once.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Count {

@@ -47,8 +47,8 @@ pub struct Figures {
     /// The records that were dead-lettered, aborted or left remaining. Absent before 0.11.0.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub other_counts: Anomalies,
-    /// Whether a failed service call could still take effect. Files from before 0.12.0 exclude such calls from
-    /// `repeated`.
+    /// Whether a call to a simulated service could fail and still take effect. Files from before 0.12.0 exclude such
+    /// calls from the `repeated` count.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub has_ambiguous_calls: bool,
     /// Whether a producer or a worker has an `abort_rate`.
@@ -283,7 +283,7 @@ impl Recovery {
         if self.is_recovered {
             return None;
         }
-        // A backlog drains more slowly under load, so allow twice the time that was seen.
+        // Suggest a `duration` that allows twice the recovery time seen, since a backlog drains slower under load.
         let enough = ((self.at + 2.0 * self.seconds) / 10.0).ceil() * 10.0 + 10.0;
         Some(match self.unfinished.unwrap_or(Unfinished::LoadEnded) {
             Unfinished::LoadEnded => format!("the load ended first, so raise `duration` (try \"{enough}s\")"),

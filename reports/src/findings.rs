@@ -66,7 +66,7 @@ pub struct IdentifiedFinding {
     /// The less specific step by which earlier releases identified the finding.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub former_step: Option<String>,
-    /// Whether the finding is accepted only by an entry with `former_step`.
+    /// Whether the project's accepted findings match this one only by its `former_step`, not by its current step.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub is_known_by_former_step: bool,
 }

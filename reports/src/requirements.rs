@@ -36,7 +36,7 @@ pub struct Requirement {
     /// The amount of an `at_most` or an `at_least`.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub limit: u64,
-    /// For a limit, the result of those trials for each topic or group that it applies to.
+    /// For a limit, its result for each topic or group that it applies to, over the trials with this status.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub subjects: Vec<SubjectResult>,
 }
@@ -251,7 +251,7 @@ impl Requirements {
         }
     }
 
-    /// Accepts the doubts that a scenario's `allow` names. `reasons` maps requirement titles to reasons.
+    /// Accepts the unchecked requirements that a scenario's `allow` names. `reasons` maps their titles to reasons.
     ///
     /// A miss cannot be accepted, except for a `Weakening`, where it only means that the suite has a gap.
     pub fn accept(&mut self, reasons: &BTreeMap<String, String>) {
@@ -269,7 +269,7 @@ impl Requirements {
         self.0.retain(keep);
     }
 
-    /// Marks all unchecked requirements as idle, so that other trials can decide them.
+    /// Marks all unchecked requirements as merely not exercised (`is_idle`), so that other trials can decide them.
     pub fn leave_to_other_trials(&mut self) {
         for requirement in &mut self.0 {
             requirement.is_idle = matches!(requirement.status, Status::NotChecked | Status::Accepted);
@@ -326,7 +326,7 @@ impl Listing {
         lines
     }
 
-    /// The lines of `not_checked_lines`, followed by a hint on how to accept such a doubt in the scenario file.
+    /// The lines of `not_checked_lines`, followed by a hint on how to accept an unchecked requirement with `allow`.
     pub fn not_checked_text(&self) -> Vec<String> {
         let mut doubts = self
             .0

@@ -33,7 +33,6 @@ impl Cell {
         }
     }
 
-    /// Highlights the cell if `is_bad`.
     pub fn bad_if(self, is_bad: bool) -> Cell {
         Cell { is_bad, ..self }
     }

@@ -38,7 +38,7 @@ fn keep() -> Keep {
     }
 }
 
-/// The seeds for designs that must pass: a few by default, or as many as `TRIAL_SEEDS` says.
+/// The seeds for the example systems that must pass: a few by default, or as many as `TRIAL_SEEDS` says.
 fn seeds() -> Range<u64> {
     let asked = std::env::var("TRIAL_SEEDS").ok();
     0..asked.map_or(3, |seeds| seeds.parse().expect("TRIAL_SEEDS is a number"))

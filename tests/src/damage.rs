@@ -377,7 +377,7 @@ fn exercise(recovered: Recovered, random: &mut Random) {
         .build()
         .with_producer(ProducerId(1), ProducerEpoch(0), Sequence(0));
     let epoch = log.latest_epoch().unwrap_or(LeaderEpoch(0));
-    // No real log gets this far, and a new batch's offsets would overflow.
+    // Skip the append near `i64::MAX`, where the new batch's offsets would overflow. No real log gets that far.
     if log.log_end_offset() < Offset(i64::MAX - 1) {
         let _ = log.append_as_leader(ctx, &batch, epoch);
     }

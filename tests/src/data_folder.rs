@@ -121,7 +121,7 @@ impl DataFolder {
         let path = self.path_of(name);
         let file = match self.written.remove(&name) {
             Some(file) => Some(file),
-            // The previous process may have left unsynced writes.
+            // Sync the file even if this process has not written it: the previous one may have left unsynced writes.
             None => if_found(File::open(&path))?,
         };
         if let Some(file) = file {

@@ -132,7 +132,6 @@ impl<S: Storage> Replica<S> {
         self.now.wall.0 += milliseconds.cast_signed();
     }
 
-    /// The current wall-clock time.
     pub fn wall(&self) -> Timestamp {
         self.now.wall
     }

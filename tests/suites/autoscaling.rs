@@ -408,7 +408,7 @@ fn an_apache_kafka_trigger_without_a_topic_reads_every_topic_and_wakes_no_group(
     // The partitions of `__consumer_offsets` have no commit, which keeps the group awake.
     let awake = with_two_topics("type = 'apache-kafka'\nactivationLagThreshold = 1");
     assert!(values(&awake)[0] > 0.0);
-    // The group has a commit when the records of the second producer arrive.
+    // An early producer lets the group commit an offset before the main producer's records arrive.
     let stalls = |trigger: &str| {
         let early = "producers = [{ name = 'early', topic = 'jobs', rate = 5, stop = '8s' }, ";
         let autoscale = format!("type = '{trigger}'\nscaleToZeroOnInvalidOffset = true\nmaxReplicaCount = 2");

@@ -448,8 +448,8 @@ fn each_way_not_to_send_has_its_cause() {
     }
 }
 
-/// Only the arrivals of sent records are random, so the total may differ from the schedule's mean by about the square
-/// root of the number sent.
+/// Sent records arrive at random, while unsent ones are counted at the mean rate. So the total may differ from the
+/// schedule's mean by about the square root of the number sent.
 #[test]
 fn offered_records_add_up_to_the_schedule_whatever_is_held_back() {
     for_seeds(8, |seed| {

@@ -85,7 +85,7 @@ fn skipped(outcome: &Outcome) -> u64 {
 
 #[test]
 fn a_group_that_starts_with_the_trial_reads_from_the_start() {
-    // The worker dies before its first commit, so it applies its reset policy twice.
+    // The worker dies before its first commit, so it applies its reset policy again when it restarts.
     let faults = "{ at = '6s', for = '1s', kill = 'client billing/1' }";
     for worker in ["", "consumer = { 'auto.offset.reset' = 'latest' }"] {
         let worker = &format!("commit = 'auto'\n{worker}");

@@ -172,7 +172,7 @@ config = { "enable.idempotence" = false, "request.timeout.ms" = 400000, "deliver
     }
 }
 
-/// The old leader truncates and syncs its only segment. Retention deletes that, and the next segment fills up.
+/// The old leader truncates and syncs its only segment. Retention deletes that segment, and the next one fills up.
 #[test]
 fn a_log_is_flushed_after_retention_has_deleted_a_truncated_segment() {
     let outcome = run(r#"duration = "5m"

@@ -112,8 +112,9 @@ fn a_few_files_with_autoscalers_have_no_violation() {
     for_seeds(6, assert_no_violation_with_autoscalers);
 }
 
-/// After an unclean election, the group's offset lies beyond the log, so it has no lag and is scaled to zero. Its worker
-/// has not finished the new records below that offset, and the next owner starts above them.
+/// After an unclean election, the group's offset is beyond the log's end, so the group has no lag and is scaled to
+/// zero. Its worker has not finished the new records below that offset, and the partition's next owner starts above
+/// them.
 #[test]
 fn a_file_with_an_autoscaler_that_had_a_false_alarm() {
     let outcome = run_with_autoscalers(1119);

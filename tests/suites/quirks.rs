@@ -45,8 +45,8 @@ pub fn trials() -> Vec<Trial> {
     trials.chain(from_wire).collect()
 }
 
-/// Wire evidence only suspects some findings, so any finding of the check counts, and the scenario without the quirk
-/// must have none.
+/// From the wire, some findings are only suspected rather than violations. So any finding of the check counts here, and
+/// the scenario without the quirk must have none.
 fn is_found_from_wire(caught: QuirkCheck) -> Result<(), Failed> {
     let mut clean = scenario_of(caught);
     clean.evidence = Evidence::Wire;

@@ -29,8 +29,8 @@ fn member_of(group: &str) -> ConsumerConfig {
     }
 }
 
-/// A program that counts records sees only what the producers sent. It does not see the records that close the trial:
-/// those of the two loads, and the probe's record in every partition.
+/// A program that counts records sees only what the producers sent. It does not see the probe records that the two
+/// loads and the probe write to every partition at the end of the trial.
 #[test]
 fn a_program_that_counts_sees_what_was_sent() {
     let scenario = format!(

@@ -95,7 +95,7 @@ fn scenarios_in(folder: &str) -> Vec<Scenario> {
     files.map(|path| files::load_one(path).unwrap().scenario).collect()
 }
 
-/// If a producer's backlog fills batches that are larger than a segment, none of its records ever gets through.
+/// A producer's backlog fills its batches. If a full batch is larger than a segment, no record ever gets through.
 #[test]
 fn no_swarm_draws_a_batch_that_exceeds_a_segment() {
     let mut doomed = BTreeSet::new();

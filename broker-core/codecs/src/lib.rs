@@ -12,7 +12,6 @@ use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
 use lz4_flex::frame::{BlockMode, BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
 
-/// All codecs of Kafka.
 pub const CODECS: Codecs = Codecs { compress, decompress };
 
 /// Kafka's default of `compression.zstd.level`.

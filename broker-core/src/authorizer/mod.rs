@@ -18,7 +18,6 @@ use crate::types::acl::{Acl, INTERNAL_USER, Operation, PatternType, Permission, 
 
 const CLIENT_ADDRESS: Ipv4Addr = Ipv4Addr::LOCALHOST;
 
-/// The settings of the authorizer.
 #[derive(Clone, Default, Debug)]
 pub struct Authorizer {
     /// Kafka's `super.users`, without `User:`.

@@ -144,7 +144,6 @@ impl Running {
         }
     }
 
-    /// Amends the responses in the outbox.
     #[inline(never)]
     pub(super) fn amend_responses(&mut self, out: &mut Outbox) {
         let Some(authorization) = self.authorization.as_deref_mut() else {

@@ -166,7 +166,7 @@ impl NewTopic {
                 config.share_coordinator_state_topic_replication_factor,
                 TopicConfig {
                     segment_bytes: config.share_coordinator_state_topic_segment_bytes,
-                    // Updates cannot be compacted. The coordinator deletes what its snapshots have replaced.
+                    // Updates are deltas, so compaction would lose state. The coordinator deletes old records itself.
                     cleanup_policy: CleanupPolicy::Delete,
                     retention_ms: Limit::NONE,
                     min_insync_replicas: config.share_coordinator_state_topic_min_isr.into(),

@@ -96,7 +96,7 @@ impl Lifecycle {
         self.id
     }
 
-    /// Whether a committed registration is the one of this run of the process.
+    /// Whether a committed registration was made by this run of the process, rather than before a restart.
     pub fn is_of_this_run(&self, registered: &BrokerImage) -> bool {
         registered.incarnation == self.incarnation
     }

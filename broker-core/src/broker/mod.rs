@@ -335,7 +335,7 @@ impl Running {
                 ..
             } => self.inbound.opened(ctx.now, connection, listener, client_id),
             Input::LoggedIn { connection, user } => self.inbound.logged_in(connection, user),
-            // Requests for this connection have already been sent.
+            // Requests are sent without waiting for the connection, so there is no backlog to send now.
             Input::Connected { connection } => {
                 ctx.out.connected(connection);
             }

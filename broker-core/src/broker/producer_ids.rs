@@ -16,7 +16,7 @@ pub(super) struct ProducerIds {
     next: ProducerId,
     left: u32,
     waiting: Vec<ReplyTo>,
-    /// Whether the transaction coordinator has found the block empty.
+    /// Whether the transaction coordinator has asked for an id after the block was used up.
     needs_block: bool,
     in_flight: Option<(RequestId, NodeId, Instant)>,
 }

@@ -29,7 +29,7 @@ pub(super) enum Shutdown {
     LeadersMove {
         give_up_at: Instant,
     },
-    /// Of the broker role, only the replicas remain, until they are flushed.
+    /// The broker role keeps only its replicas, until they are flushed.
     Flushing {
         replicas: Box<Replicas>,
         broker_epoch: Option<BrokerEpoch>,
@@ -52,7 +52,6 @@ impl Shutdown {
         }
     }
 
-    /// The replicas that are being flushed.
     pub fn flushing(&mut self) -> Option<&mut Replicas> {
         match self {
             Shutdown::Flushing { replicas, .. } => Some(replicas),

@@ -63,7 +63,7 @@ impl<M: Machine> Client<M> {
         over.unwrap_or(ConnectionId::Outbound(1_000))
     }
 
-    /// Performs one random action of the host.
+    /// Performs one random host action, such as delivering a response or advancing the clock.
     fn step(&mut self, random: &mut Random) {
         let latest = self.requests.len().saturating_sub(1);
         match random.below(12) {

@@ -431,7 +431,7 @@ impl Metadata {
         is_newer
     }
 
-    /// Forgets the epochs of partitions that are no longer known, so that a topic which returns starts afresh.
+    /// Drops the committed epochs of partitions that left the metadata, so they do not apply if the topic reappears.
     fn forget_committed_epochs(&mut self) {
         self.committed_epochs
             .retain(|partition, _| self.leaders.contains_key(partition));

@@ -291,8 +291,8 @@ impl<K> Network<K> {
         self.ready_at(peer).is_some_and(|at| at <= now)
     }
 
-    /// The earliest time at which a request may be sent to `peer`, or a connection opened to it. `None` while that
-    /// depends on the peer.
+    /// The earliest time at which a request may be sent to `peer`, or a connection opened to it. `None` while the
+    /// connection is being set up or cannot take another request.
     pub fn ready_at(&self, peer: Peer) -> Option<Instant> {
         let Some(connection) = self.connections.get(&peer) else {
             return Some(Instant(0));
@@ -348,7 +348,7 @@ impl<K> Network<K> {
         connections.any(|connection| matches!(connection.state, State::Ready))
     }
 
-    /// Whether some request has waited for its response for this long.
+    /// Whether some request has waited at least `time` for its response.
     pub fn has_waited(&self, now: Instant, time: Duration) -> bool {
         let mut oldest = self
             .connections

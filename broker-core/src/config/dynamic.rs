@@ -85,7 +85,6 @@ const UNSUPPORTED: &[&str] = &[
     "transaction.partition.verification.enable",
 ];
 
-/// Configs by key, as text.
 pub type Properties = Vec<(String, String)>;
 
 /// How a broker config is treated when it is changed at run time.
@@ -166,7 +165,7 @@ impl BrokerConfigs {
         for (key, text) in self.layers(broker) {
             if let Some(DynamicKey::TopicDefault(key)) = DynamicKey::of(key)
                 && !topic.overrides(key, file_defaults)
-                // The controller has already validated the value, and no version has wider bounds than 3.9.
+                // The controller has already validated the value. Parse as 3.9, since no version accepts a wider range.
                 && let Ok(parsed) = parse_topic_default(KafkaVersion::V3_9, key, text)
             {
                 config.to_mut().copy_setting(key, &parsed);

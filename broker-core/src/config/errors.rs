@@ -59,7 +59,6 @@ impl Failure {
 
 macro_rules! reactions {
     ($($(#[doc = $meaning:literal])* $name:ident,)*) => {
-        /// A library's reaction to a failure.
         #[derive(Clone, Copy, PartialEq, Eq, Debug)]
         pub enum Reaction { $($(#[doc = $meaning])* $name,)* }
 

@@ -48,7 +48,7 @@ pub use version::{Difference, KafkaVersion, UnknownVersion};
 /// Kafka's value for "forever" and "never": `Long.MAX_VALUE`.
 pub const NEVER: u64 = i64::MAX as u64;
 
-/// A timer with a longer period might never fire during a trial, so it starts partway through its period.
+/// A timer with a period above this might never fire during a trial, so it starts partway through its period.
 pub const SLOW_TIMER: Duration = Duration::from_mins(1);
 
 /// The time until a timer next fires, if it has been running for `uptime`. Timers up to [`SLOW_TIMER`] always get a

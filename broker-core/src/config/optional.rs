@@ -1,6 +1,6 @@
 //! Topic configs that count in a trial's digest, and take space in a metadata record, only when they are set.
 //!
-//! A trial that does not use them thus has the same messages, of the same sizes, in every version.
+//! A trial that does not set them thus has the same digest and message sizes as if these configs did not exist.
 
 use core::hash::{Hash, Hasher};
 

@@ -27,7 +27,7 @@ pub(super) fn records(
     };
     let configs = change_broker_configs(view.version, broker, before, &request.changes);
     let configs = configs.map_err(|message| (ErrorCode::InvalidRequest, Some(message)))?;
-    // Eligible leader replicas are only safe if all brokers agree on the minimum (KIP-966).
+    // Eligible leader replicas are only safe if all brokers agree on `min.insync.replicas` (KIP-966).
     let min_isr = request.changes.iter().rfind(|(key, _)| key == TopicSettings::MIN_ISR);
     let is_removed = min_isr.map_or(request.replaces_all, |(_, change)| *change == ConfigChange::Delete);
     let refused = |message: &str| Err((ErrorCode::InvalidConfig, Some(message.into())));
@@ -46,7 +46,7 @@ pub(super) fn records(
     Ok(Vec::from([MetadataRecord::BrokerConfigs {
         broker,
         configs,
-        // Kafka writes a broker's config even if its value stays the same.
+        // Kafka writes a broker's config even if its value stays the same, so any write of this key clears the ELRs.
         clears_elr: view.has_elr && min_isr.is_some(),
     }]))
 }

@@ -60,7 +60,7 @@ enum State {
     /// Another node leads the quorum, or there is no leader.
     Inactive,
     /// This node leads the quorum, but the entries of earlier epochs are not committed yet. Requests are queued rather
-    /// than refused: brokers find the new leader at once, and would retry only after a heartbeat interval.
+    /// than refused: brokers find the new leader at once, and after a refusal would wait a whole heartbeat interval.
     Waiting(Vec<(ReplyTo, Request)>),
     Active(Box<Active>),
 }
@@ -142,8 +142,8 @@ impl Controller {
                 State::Waiting(requests) => {
                     if quorum.epoch_start_offset().is_some_and(|start| *end > start) {
                         let requests = core::mem::take(requests);
-                        // Only the cluster's first controller was active before the trial began, so only its timers
-                        // start partway through their periods.
+                        // The cluster's first controller counts as having run since before the trial, so only its
+                        // timers start partway through their periods.
                         let is_first = committed.brokers.is_empty();
                         let rest = |period| if is_first { self.file.rest_of(period) } else { period };
                         self.state = State::Active(Box::new(Active {
@@ -213,8 +213,8 @@ impl Controller {
                     response: decision.response,
                     refusal,
                 };
-                // The quorum's next offset cannot be used here: a leader that resigns during the append drops the
-                // records again.
+                // Compute the end from the offset before the append: a leader that resigns during the append drops the
+                // records, so the quorum's next offset would not include them.
                 let end = next_offset.plus(decision.records.len() as i64);
                 if let Some(reply) = active.replies.hold(end, None, reply) {
                     ctx.out.respond(reply.reply_to, reply.response);

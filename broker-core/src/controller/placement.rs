@@ -25,7 +25,8 @@ impl Rack {
 /// one. Spreading over racks takes priority: a small rack, or one whose brokers are all fenced, still gets its share.
 ///
 /// Each partition begins one rack and one broker further on, which spreads the leaders. The order is shuffled after as
-/// many partitions as there are active brokers, which spreads the pairs. At least one broker must be active.
+/// many partitions as there are active brokers, so that the same brokers do not always share partitions. At least one
+/// broker must be active.
 pub(super) fn place(
     rng: &mut Random,
     mut racks: Vec<Rack>,

@@ -19,10 +19,10 @@ use crate::types::{NodeId, Reassignment, TopicId, TopicPartition};
 /// The maximum number of records in one decision (`QuorumController.MAX_RECORDS_PER_USER_OP`).
 const MAX_RECORDS: usize = 10_000;
 
-/// Handles each partition separately. The changes are committed in one batch.
+/// Validates each partition of the request separately. The accepted changes are committed in one batch.
 pub(super) fn alter(view: &View<'_>, request: &AlterPartitionReassignmentsRequest) -> Decision {
     let (mut records, mut partitions) = (Vec::new(), Vec::new());
-    // A request may name a partition twice.
+    // A request may name a partition twice, and the second entry must then see the result of the first.
     let mut changed: SortedMap<TopicPartition, PartitionImage> = SortedMap::new();
     for (id, target) in &request.partitions {
         let current = changed.get(id).or_else(|| view.image.partition(*id));

@@ -7,7 +7,7 @@ use bytes::{Buf, BufMut};
 
 use crate::protocol::varint::{take_unsigned, write_unsigned};
 
-/// The two encodings, numbered as the versions of a value in `__transaction_state`.
+/// The two encodings. Each discriminant is the version of the `__transaction_state` values that use it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Format {
     Plain = 0,

@@ -102,8 +102,8 @@ impl Writer {
         Ok(batch)
     }
 
-    /// Appends a batch at once, after the pending one. Returns its base offset. A transactional batch needs the guard of its
-    /// verification.
+    /// Appends a batch at once, after the pending one. Returns its base offset. A transactional batch needs the `guard`
+    /// from verifying its transaction with the transaction coordinator.
     pub fn append(
         &mut self,
         ctx: &mut Context<'_>,

@@ -290,7 +290,7 @@ impl Groups {
             return Ok(());
         }
         match self.validate_commit(request) {
-            // A classic member that waits for its assignment already has the new generation.
+            // A classic member that waits for its assignment already has the new generation, so accept its commit.
             Err(ErrorCode::RebalanceInProgress) => Ok(()),
             outcome => outcome,
         }
@@ -320,7 +320,7 @@ impl Groups {
         partition: TopicPartition,
         committed: Timestamp,
     ) -> Option<Timestamp> {
-        // A subscription also protects offsets whose topic has been deleted.
+        // Look up deleted topics too: their offsets do not expire while a member still subscribes to the name.
         let topic = topics
             .name(partition.topic)
             .or_else(|| topics.deleted_name(partition.topic));

@@ -6,7 +6,8 @@ use crate::coordinator::java_hash;
 use crate::sorted::SortedMap;
 use crate::types::AssignorName;
 
-/// The assignor with the most votes. Kafka counts in a hash table of 16 buckets, so a tie goes to the lowest bucket.
+/// The assignor with the most votes. Kafka counts them in a `HashMap` of 16 buckets, so a tie goes to the name in the
+/// lowest bucket.
 pub(super) fn elect<'a>(votes: impl Iterator<Item = &'a AssignorName>) -> Option<AssignorName> {
     let mut counts: SortedMap<&AssignorName, usize> = SortedMap::new();
     for name in votes {

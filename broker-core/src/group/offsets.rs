@@ -90,8 +90,8 @@ impl Offsets {
         }
     }
 
-    /// Applies the transaction marker at offset `at`, and returns the positions that it commits. A position written
-    /// after the pending one wins, because compaction would keep it too.
+    /// Applies the transaction marker at offset `at`, and returns the positions that it commits. A pending position is
+    /// dropped if a later record has set the same key, because compaction would keep only that later record.
     pub fn replay_marker(
         &mut self,
         at: Offset,

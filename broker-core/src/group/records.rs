@@ -292,7 +292,6 @@ impl GroupRecord {
         GroupRecord::CurrentAssignment { group, member, value }
     }
 
-    /// The tombstone of a classic group.
     pub(super) fn classic_tombstone(group: &GroupId) -> GroupRecord {
         let (group, value) = (group.clone(), None);
         GroupRecord::ClassicGroup { group, value }

@@ -184,8 +184,9 @@ impl Log {
     }
 
     /// Whether a new segment may be rolled, which is unsafe after a truncation that is not durable yet. A power loss
-    /// could keep the new segment but undo the truncation. If the old batches ended exactly at its base offset, the new
-    /// ones would appear to continue them, and no leader could detect that from the last epoch.
+    /// could keep the new segment but undo the truncation. If the restored batches ended exactly at the new segment's
+    /// base offset, the log would look contiguous, and a leader, which compares only the last epoch, could not detect
+    /// them.
     pub(super) fn may_roll(&self) -> bool {
         self.unsynced_truncation
             .is_none_or(|cut| cut < self.flushed_end || cut == self.log_end_offset())

@@ -13,7 +13,7 @@ use super::checksummed;
 use super::producer_state::{ProducerEntry, ProducerStates, ProducerTransaction};
 use crate::types::{LeaderEpoch, Offset, ProducerId};
 
-/// The state left by deleted segments.
+/// The leader epochs and producer state as of the end of the deleted segments.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct Beginning {
     /// The base offset of the first remaining segment.

@@ -109,7 +109,7 @@ impl Log {
         let segment = &mut self.segments[index];
         segment.flushed_end = segment.flushed_end.max(sync.covers);
         if sync.covers > segment.base_offset {
-            // The sync was issued after the last truncation.
+            // The sync was issued after the last truncation, so that truncation is now durable too.
             let was_truncated = core::mem::take(&mut segment.may_have_cut_bytes);
             self.unsynced_truncation
                 .take_if(|cut| was_truncated && *cut == segment.end);
@@ -148,8 +148,8 @@ impl Log {
                 sync.covers = segment.base_offset;
             }
         }
-        // The batches removed by an earlier truncation could end exactly where the next segment will begin: see
-        // `may_roll`.
+        // Sync earlier truncations: a power loss could restore batches that end exactly where the next segment begins
+        // (see `may_roll`).
         self.sync_truncated_files(ctx, index);
         if self.partition == TopicPartition::CLUSTER_METADATA {
             self.sync(ctx, index);

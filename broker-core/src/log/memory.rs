@@ -81,7 +81,7 @@ impl Log {
             len: max_bytes.min(segment.size),
             from,
             limit,
-            // The cleaner may join the segment with later ones before the index has been read.
+            // Not the segment's end: the cleaner may merge later segments into it before the index has been read.
             end: limit,
             max_bytes,
             partial_len: 0,
@@ -127,7 +127,7 @@ impl Log {
     pub(super) fn index_for_truncation(&self, to: Offset) -> Option<FileRead> {
         let at = self.segment_of(to);
         let segment = &self.segments[at];
-        // The first segment is kept even if it becomes empty.
+        // The first segment is truncated rather than removed even if it becomes empty, so it always needs its index.
         let is_within = to < segment.end && (segment.base_offset < to || at == 0);
         let is_missing = is_within && self.batches_in(segment).is_none();
         is_missing.then(|| self.read_of_index(segment, to, to, 0))

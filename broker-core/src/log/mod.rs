@@ -205,13 +205,13 @@ pub struct Log {
     epoch_before_start: Option<LeaderEpoch>,
     /// The offset of the last truncation, until a sync of the truncated file succeeds.
     unsynced_truncation: Option<Offset>,
-    /// After a reset, the disk operation that makes it durable. Until that completes, a power loss would bring the old
-    /// log back.
+    /// After the log was emptied to restart at another offset, the disk operation that makes this durable. Until that
+    /// completes, a power loss would bring the old log back.
     pending_reset: Option<OpId>,
     producers: ProducerStates,
     transactions: Transactions,
     verifications: Verifications,
-    /// The state left by deleted segments.
+    /// The leader epoch and producer state as of the end of the deleted segments.
     beginning: Beginning,
     /// The cleaner's last pass covered everything below this offset.
     cleaned_end: Offset,
@@ -315,8 +315,8 @@ impl Log {
     /// Applies a new config, from now on.
     pub fn configure(&mut self, ctx: &mut Context<'_>, config: LogConfig) {
         self.config = config;
-        // Only flushed records can be acknowledged from now on. A follower with unflushed records would never fetch
-        // again, and so never flush.
+        // With `flush.messages=1`, a follower fetches only once its log is flushed, and flushes only when it appends.
+        // Flush now, or a follower that already has unflushed records would wait forever.
         if config.flush_messages == 1 {
             self.flush(ctx);
         }

@@ -141,8 +141,8 @@ impl ProducerStates {
     /// Whether the producer's state is derived from this batch, so that the cleaner must keep its header.
     ///
     /// For transactional producers, as in Kafka, that is only the last batch, or the marker that began an epoch without
-    /// batches. An empty batch would keep its transaction's marker from being removed, and the batches of a completed
-    /// transaction are never retried.
+    /// batches. Earlier headers are not kept: each would stop the cleaner from removing its transaction's marker, and
+    /// the batches of a completed transaction are never retried.
     pub(super) fn needs(&self, batch: &RecordBatch) -> bool {
         let entry = self.get(batch.producer_id());
         let Some(entry) = entry.filter(|entry| entry.producer_epoch == batch.producer_epoch()) else {

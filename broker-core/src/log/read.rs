@@ -226,7 +226,7 @@ impl Log {
     /// Whether exactly this batch is in the log.
     fn has(&self, batch: &RecordBatch) -> bool {
         let offset = batch.base_offset();
-        // The first batch may begin below the log's start.
+        // Compare with the first segment's base offset, since the first batch may begin below the log start offset.
         if offset < self.segments[0].base_offset {
             return false;
         }

@@ -146,8 +146,8 @@ impl Log {
             log.beginning = beginning;
             log.deleted.has_beginning = true;
         }
-        // These files are removed only once the `log-beginning` file is durable, which it may not have been when the
-        // process ended.
+        // Queue the deleted segments' files rather than remove them now: the `log-beginning` file must be durable
+        // first, and may still be only in the page cache.
         log.deleted.files = deleted.into_iter().map(|(base_offset, _)| base_offset).collect();
         let mut recovered = Recovered {
             log,
@@ -209,8 +209,8 @@ impl Log {
             log.cleaned_end = cleaned_end.max(first);
         }
         if log.start < start || log.cleaned_end < cleaned_end {
-            // Rewrite the stale offsets. They would apply again once the log has grown, and hide records that were
-            // never deleted.
+            // Rewrite the stored offsets that lie beyond the log end. Otherwise they would apply again once the log has
+            // grown, and hide records that were never deleted.
             recovered.repairs.push(DiskOp::Replace {
                 file: FileName::LogBeginning { partition },
                 bytes: log.beginning.encode(log.start, log.cleaned_end),

@@ -1,8 +1,8 @@
 //! Retention: deletes the oldest segments, by age and by size (Kafka `UnifiedLog.deleteOldSegments`).
 //!
-//! The files of deleted segments are removed only once the state that they leave ([`Beginning`]) is durable. Recovery
-//! starts from that state, even if a crash brings the files back. Also, only durable segments are deleted, so that what
-//! survives a power loss ends at the log end offset.
+//! The files of deleted segments are removed only once the log's state as of their end ([`Beginning`]) is durable.
+//! Recovery starts from that state, even if a crash brings the files back. Also, only durable segments are deleted, so
+//! that what survives a power loss ends at the log end offset.
 //!
 //! [`Beginning`]: super::beginning::Beginning
 
@@ -120,7 +120,8 @@ impl Log {
             self.flush(ctx);
             if cause.is_some() {
                 self.deleted.deferred = self.deleted.deferred.max(Some(self.segments[due - 1].end));
-                // Kafka rolls an active segment that is due. Left open, it would never be durable while it is written to.
+                // Roll an active segment that is due for deletion, as Kafka does. While it takes appends, it never
+                // becomes durable.
                 if due == self.segments.len() && self.may_roll() {
                     self.begin_segment(ctx, role);
                     self.create_active_file(ctx);
@@ -147,7 +148,7 @@ impl Log {
         }
         let start = self.segments[0].base_offset;
         self.beginning.base = start;
-        // The sync after a truncation can make a segment durable without a flush.
+        // `requested_end` may lie in a deleted segment: a truncation's sync can make one durable without a flush.
         self.requested_end = self.requested_end.max(start);
         self.syncs.retain(|sync| sync.segment >= start);
         self.tail.drop_below(start);

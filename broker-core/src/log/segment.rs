@@ -47,7 +47,8 @@ enum BatchKind {
 /// The batches of a segment, in order.
 pub(super) type BatchEntries = PackedVec<BatchEntry>;
 
-// Keep few rows unpacked: a broker may have thousands of logs, and readers that keep up need only the newest entries.
+// Keep only the newest 64 entries unpacked: a broker may have thousands of logs, and readers that keep up need no
+// others.
 crate::row!(struct BatchEntry {
     base_offset, last_offset, position, max_timestamp, producer_id, size, crc, leader_epoch, base_sequence, producer_epoch, kind,
 }, plain_rows = 64);

@@ -51,7 +51,8 @@ impl Log {
         if self.active().forgotten.is_some() {
             self.begin_segment(ctx, ReplicaRole::Follower);
         } else if self.active().size == 0 && self.segments.len() > 1 {
-            // `to` was within the first batch of this segment, which therefore stays. `Truncated` does not show that.
+            // `to` was within this segment's first batch, so the segment stays, empty. Trace it, as `Truncated` does
+            // not.
             ctx.out.trace(Event::SegmentBegun(trace::SegmentBegun {
                 partition: self.partition,
                 role: ReplicaRole::Follower,
@@ -124,7 +125,7 @@ impl Log {
 
     fn cut(&mut self, ctx: &mut Context<'_>, to: Offset) {
         self.truncations += 1;
-        // Remove merged segments' files now, since the next segment may reuse one of their names.
+        // Remove the files of segments that the cleaner has merged now, since the next segment may reuse a name.
         self.remove_merged(ctx);
         let mut dropped = ProducerStates::default();
         // The first segment stays, even empty: its base offset is the log's start.

@@ -27,8 +27,8 @@ struct Entry {
     began: Timestamp,
     version: TransactionVersion,
     producer_epoch: ProducerEpoch,
-    /// The lowest base sequence of the batches that requested verification in `producer_epoch`. A later batch must not
-    /// overtake one whose verification failed.
+    /// The lowest base sequence of the batches that requested verification in `producer_epoch`. Batches with a higher
+    /// one are rejected, so that none overtakes a batch whose verification failed.
     lowest_sequence: Sequence,
 }
 

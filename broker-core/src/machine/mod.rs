@@ -186,7 +186,8 @@ pub enum Input {
         connection: ConnectionId,
         reason: CloseReason,
     },
-    /// A disk operation completed. Failures are always reported. [`DiskOp`] says which successes are.
+    /// A disk operation completed. Failures are always reported, and [`DiskOp`] says which operations also report
+    /// success.
     Disk {
         op: OpId,
         /// The file that was operated on. `None` for a listing.
@@ -219,7 +220,9 @@ pub enum Output {
         client_id: Option<ClientId>,
     },
     /// Close a connection. Requests already sent may still arrive, but no response comes back.
-    Close { connection: ConnectionId },
+    Close {
+        connection: ConnectionId,
+    },
     /// Send a request. It ends with [`Input::Response`], with [`Input::Sent`] if it expects no response, or with
     /// [`Input::Closed`].
     Request {
@@ -227,9 +230,10 @@ pub enum Output {
         id: RequestId,
         body: Request,
     },
-    /// Respond to a request.
-    Response { to: ReplyTo, body: Response },
-    /// Perform a disk operation.
+    Response {
+        to: ReplyTo,
+        body: Response,
+    },
     Disk {
         /// The id under which [`Input::Disk`] reports the result.
         op: OpId,
@@ -238,16 +242,20 @@ pub enum Output {
     /// An event for checks and reports.
     Trace(Event),
     /// Start or stop accepting connections on [`Listener::Broker`]. By default they are accepted.
-    Listen { is_open: bool },
+    Listen {
+        is_open: bool,
+    },
     /// The machine cannot go on; the host stops it as if the process had exited.
-    Halt { reason: HaltReason },
+    Halt {
+        reason: HaltReason,
+    },
 }
 
 /// Why a node must stop.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub enum HaltReason {
-    /// The disk failed, and with it the only log directory (Kafka `LogManager.handleLogDirFailure`): without it a node cannot
-    /// serve, follow, vote or learn.
+    /// The disk failed, and with it the only log directory (Kafka `LogManager.handleLogDirFailure`). Without that
+    /// directory a node cannot serve clients, replicate, vote, or fetch metadata.
     LogDirOffline(DiskError),
     /// The disk returned corrupt batches. The next start keeps the data before them, under a new log directory id, so
     /// the broker counts as out of sync for all partitions and replicates the rest.

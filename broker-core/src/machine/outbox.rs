@@ -184,7 +184,6 @@ impl Outbox {
         out
     }
 
-    /// Sets the machine's `client.id`.
     pub fn with_client_id(mut self, client_id: ClientId) -> Outbox {
         self.client_id = Some(client_id);
         self
@@ -226,8 +225,8 @@ impl Outbox {
         }
     }
 
-    /// Closes the connection to `to` on this channel because a request timed out. All users of the channel learn of it
-    /// through [`Outbox::next_timed_out`], and must not send on a new connection before that.
+    /// Closes the connection to `to` on this channel because a request timed out. All modules that use the channel
+    /// learn of the closure through [`Outbox::next_timed_out`], and must not send on a new connection until they have.
     pub fn time_out(&mut self, channel: Channel, to: NodeId) {
         if self.connections.to(channel, to).is_some() {
             self.disconnect(channel, to);

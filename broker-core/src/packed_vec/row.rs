@@ -15,7 +15,7 @@ pub trait Row: Copy {
     /// Appends this value's numbers to `values`.
     fn write(self, values: &mut Vec<i64>);
 
-    /// Reads what [`Row::write`] wrote. It must also accept zeros.
+    /// Reads what [`Row::write`] wrote. Must also accept all zeros, which `Option` uses to make a filler for `None`.
     fn read(values: &mut Values<'_>) -> Self;
 }
 

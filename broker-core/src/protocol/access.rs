@@ -29,7 +29,6 @@ pub(crate) trait Resource {
     fn is_allowed(&self, access: &mut dyn Access, need: Need, operation: Operation) -> bool;
 }
 
-/// The cluster as a resource.
 pub(crate) struct Cluster;
 
 impl Resource for Cluster {
@@ -114,7 +113,7 @@ pub(crate) type Amendment<R> = Box<dyn FnOnce(&mut R, &mut dyn Access) + Send + 
 /// How much of a request is served.
 pub(crate) enum Serve<R> {
     All,
-    /// The handler must reject these topics itself, because they stay in its session. Sorted.
+    /// The denied topics, sorted. The handler must reject them itself, because they stay in the fetch or share session.
     Except(Vec<TopicId>),
     /// The handler serves the rest of the request. Its response is then amended, to add the denied items or remove what
     /// the user may not see.
@@ -175,7 +174,7 @@ macro_rules! serve_each {
 }
 pub(crate) use serve_each;
 
-/// Fills the gaps between the refusals with the results, in order.
+/// Merges the refusals into `results`, in request order: each `None` in `refusals` stands for the next result.
 pub(crate) fn merge<T>(results: &mut Vec<T>, refusals: Vec<Option<T>>) {
     let mut served = core::mem::take(results).into_iter();
     results.extend(

@@ -235,7 +235,6 @@ impl Api for DescribeGroupsRequest {
     }
 }
 
-/// A group as its coordinator describes it.
 #[derive(Clone, Debug, Hash)]
 pub struct GroupDescription {
     pub id: GroupId,
@@ -274,7 +273,6 @@ impl GroupDescription {
     }
 }
 
-/// A member of a [`GroupDescription`].
 #[derive(Clone, Debug, Hash)]
 pub struct MemberDescription {
     pub id: MemberId,
@@ -288,7 +286,6 @@ pub struct MemberDescription {
 /// A member's subscription and assignment, in the form of its group's protocol.
 #[derive(Clone, Debug, Hash)]
 pub enum MemberDetails {
-    /// A member of a classic group.
     Classic {
         /// The member's subscription. Empty unless the group is stable.
         metadata: Bytes,
@@ -308,7 +305,6 @@ pub enum MemberDetails {
         /// The member still uses the classic protocol.
         is_classic: bool,
     },
-    /// A member of a share group.
     Share {
         epoch: GroupEpoch,
         /// The member's `client.rack`.

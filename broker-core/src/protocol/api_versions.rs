@@ -13,9 +13,7 @@ use crate::types::TransactionVersion;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct ApiVersion {
     pub api_key: i16,
-    /// The first version that is served.
     pub min_version: i16,
-    /// The last version that is served.
     pub max_version: i16,
 }
 

@@ -22,7 +22,7 @@ pub struct ShareGroupHeartbeatRequest {
     pub member_epoch: GroupEpoch,
     /// The member's `client.rack`. `None` if unchanged.
     pub rack: Option<RackId>,
-    /// `None` if unchanged.
+    /// The topics that the member subscribes to. `None` if unchanged since the last heartbeat.
     pub subscribed_topics: Option<Vec<TopicName>>,
 }
 
@@ -33,7 +33,7 @@ pub struct ShareGroupHeartbeatResponse {
     pub member_epoch: GroupEpoch,
     /// How often to send heartbeats.
     pub heartbeat_interval: Duration,
-    /// The partitions to fetch from; none if unchanged.
+    /// The partitions to fetch from. `None` if unchanged.
     pub assignment: Option<Vec<TopicPartition>>,
 }
 
@@ -127,7 +127,7 @@ pub struct SharePartitionOffset {
     /// The error from looking up the partition's end offset. Share state that cannot be read is not an error, but
     /// counts as absent.
     pub error: ErrorCode,
-    /// The stored start offset, which trails the leader's.
+    /// The start offset in the share coordinator, which may lag behind the one in the partition leader's memory.
     pub start_offset: Option<Offset>,
     /// The epoch of the last leader that has read the state.
     pub leader_epoch: LeaderEpoch,

@@ -14,8 +14,8 @@ const ENTRY: u64 = 48;
 const ABORTED_TRANSACTION: u64 = 16;
 /// The size of a range of acquired records: two offsets and a delivery count.
 const ACQUIRED_RECORDS: u64 = 19;
-/// The size of an ApiVersions response body. It is fixed because Kafka's listeners serve all APIs, and so that adding
-/// an API here does not change the timing of other messages.
+/// The size of an ApiVersions response body. It does not depend on how many APIs Trial implements: real Kafka lists all
+/// of its APIs, and adding one here must not change the timing of other messages.
 const API_VERSIONS: u64 = 102;
 
 impl Request {

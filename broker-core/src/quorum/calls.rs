@@ -1,5 +1,5 @@
-//! The requests that each role sends. They are derived from the current state on every pass, so a lost request, a new
-//! role or a restarted peer needs no special handling.
+//! The requests that each role sends. Every call of `Quorum::drive` derives them from the current state, so a lost
+//! request, a new role or a restarted peer needs no special handling.
 
 use alloc::vec::Vec;
 

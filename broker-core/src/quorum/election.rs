@@ -22,7 +22,7 @@ impl Quorum {
         if epoch == LeaderEpoch(i32::MAX) {
             return;
         }
-        // A message that names this node as the leader refers to its run before a restart. A node cannot follow itself.
+        // A node cannot follow itself. A message that names it as the leader refers to the time before it restarted.
         let leader = leader.filter(|leader| *leader != self.id && self.voters.contains(leader));
         let election = match epoch > self.election.epoch {
             true => ElectionState { epoch, voted_for: None },

@@ -79,8 +79,8 @@ impl Quorum {
         }
     }
 
-    /// Truncates the log where it diverges from the leader's, but never below the high watermark. A leader that
-    /// requires that has lost committed entries, and this node keeps them.
+    /// Truncates the log where it diverges from the leader's, but never below the high watermark. If the logs diverge
+    /// below it, the leader has lost committed entries, and this node keeps them.
     fn truncate(&mut self, ctx: &mut Context<'_>, leader: NodeId, diverging: EpochEndOffset) {
         let local = self.log.end_offset_for(diverging.leader_epoch);
         let to = local.map_or(diverging.end_offset, |local| local.end_offset.min(diverging.end_offset));

@@ -186,8 +186,8 @@ impl Quorum {
         let ElectionState { epoch, voted_for } = election;
         ctx.out
             .trace(Event::VoteRecovered(trace::VoteRecovered { epoch, voted_for }));
-        // The previous run may have left its vote only in the page cache, and this run may grant it again, so write it
-        // again. That is unnecessary if the log has an entry of that epoch, since the election is then over.
+        // The previous run may have left its vote only in the page cache. Write the vote again, because this run may
+        // grant it again. That is unnecessary if the log has an entry of that epoch, since the election is then over.
         if election.voted_for.is_some() && quorum.log.latest_epoch() < Some(election.epoch) {
             quorum.write_election(ctx);
         }
@@ -237,7 +237,7 @@ impl Quorum {
         self.log.log_end_offset()
     }
 
-    /// The offset that the next appended value gets: the log end offset plus the values in the lingering batch.
+    /// The offset that the next appended value gets: the log end offset plus the values not yet written to the log.
     pub fn next_offset(&self) -> Offset {
         let lingering = match &self.role {
             Role::Leader(leader) => leader.lingering.as_ref().map_or(0, |batch| batch.len),

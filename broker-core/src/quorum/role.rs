@@ -47,7 +47,7 @@ pub(super) struct Follower {
     pub fetch_timeout: Instant,
     /// Whether a fetch has succeeded in this epoch. If so, the leader is considered alive and pre-votes are denied.
     pub has_fetched: bool,
-    /// The leader's high watermark, as far as this log is known to be a prefix of the leader's.
+    /// The leader's high watermark, from the last fetch response that showed this log to be a prefix of the leader's.
     pub leader_high_watermark: Offset,
 }
 

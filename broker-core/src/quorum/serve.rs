@@ -57,8 +57,8 @@ impl Quorum {
         leader
             .progress
             .fetched(ctx.wall, replica.id, is_voter, requested.fetch_offset, end);
-        // Always park the fetch. If it is ready, it is served at the end of this pass, with the high watermark that it
-        // may have just advanced.
+        // Always park the fetch. If it is ready, the `drive` call that follows serves it, with the high watermark that
+        // the fetch itself may have just advanced.
         let earlier = leader.park(ParkedFetch {
             reply_to,
             replica: replica.id,
@@ -81,8 +81,8 @@ impl Quorum {
         if offset == start {
             return None;
         }
-        // If the replica's last epoch is missing or unknown here, there is nothing to compare, so it starts over. A
-        // replica never has a newer epoch than its leader.
+        // If the replica's last epoch is missing or unknown here, there is nothing to compare, so the replica must
+        // truncate its whole log. A replica never has a newer epoch than its leader.
         let begin = EpochEndOffset {
             leader_epoch: LeaderEpoch::NONE,
             end_offset: start,

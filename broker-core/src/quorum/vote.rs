@@ -95,7 +95,8 @@ impl Quorum {
     }
 
     pub(super) fn on_vote_response(&mut self, ctx: &mut Context<'_>, from: NodeId, response: &VoteResponse) {
-        // If this changes the role, the ballot is dropped and the response is not counted.
+        // If the response's epoch or leader changes this node's role, the ballot is dropped and the vote is not
+        // counted.
         self.observe(ctx, response.epoch, response.leader);
         let granted = response.granted && response.error.is_ok() && response.epoch == self.election.epoch;
         match &mut self.role {

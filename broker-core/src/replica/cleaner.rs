@@ -313,7 +313,8 @@ mod tests {
             bench.with(|replicas, ctx| {
                 let led = replicas.partitions.get_mut(&tp(0)).expect("it is there");
                 let high_watermark = led.high_watermark();
-                // This also makes the log forget where its old batches are.
+                // Running retention also drops the in-memory positions of old batches, so the fetch must read the
+                // index.
                 led.log_mut()
                     .delete_old_segments(ctx, high_watermark, ReplicaRole::Leader);
             });

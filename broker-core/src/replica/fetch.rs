@@ -275,7 +275,7 @@ impl Replicas {
         let (replica, has_rack) = (session.replica, session.rack.is_some());
         let is_exceeded = replica.is_some() && self.throttles.is_exceeded(ThrottleSide::Leader, ctx.now);
         let over_rate = self.throttles.over_rate(is_exceeded, replica);
-        // A throttled response tells the reader nothing, so it must leave the session as it was.
+        // A response that a quota throttles has no partitions, so keep a copy of the session to restore in that case.
         let before = self.quotas.is_metered(reply_to.connection).then(|| session.snapshot());
         let selector = Selector::of(&self.local, session);
         let mut found = read_session(&self.partitions, session, &selector, max_bytes, over_rate);
@@ -523,8 +523,8 @@ fn available(
     }
 }
 
-/// Whether the partition can be skipped for this reader until it changes. Not so for a consumer with a rack, or for a
-/// follower outside the ISR, which may join on any fetch.
+/// Whether this reader's fetches can skip the partition until it changes. They cannot if the reader is a consumer with
+/// a rack, or a follower outside the ISR, which may join the ISR on any fetch.
 #[inline]
 fn has_settled(partition: Option<&Partition>, replica: Option<FetchingReplica>, selector: &Selector<'_>) -> bool {
     !selector.has_rack()

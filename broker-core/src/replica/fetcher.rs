@@ -162,7 +162,7 @@ impl Replicas {
                     None => fetcher.session.forget(*id),
                 }
             }
-            // The fetch offset acknowledges everything below it, so the next fetch must wait for the flush.
+            // A fetch acknowledges everything below its offset, so with `flush.messages=1` it must wait for the flush.
             if !is_flushed {
                 continue;
             }
@@ -293,9 +293,9 @@ impl Replicas {
         }
     }
 
-    /// Follows up on a truncation; `before` is the high watermark before it. If the log must do the read `first` before
-    /// it can truncate, this starts the read and returns false. The partition then backs off, fetches again, and gets
-    /// the same response.
+    /// Follows up on a truncation; `before` is the previous high watermark. `first` is a disk read that the log needs
+    /// before it can truncate. If there is one, this starts it and returns false. The partition then backs off, fetches
+    /// again, and retries the truncation on getting the same response.
     fn after_truncation(
         &mut self,
         ctx: &mut Context<'_>,

@@ -184,8 +184,8 @@ impl Leader {
         } else if let Some((at, end_then)) = follower.last_fetch
             && fetch.fetch_offset >= end_then
         {
-            // The follower now has everything that the leader had at its previous fetch, so it counts as caught up at
-            // that time.
+            // The follower now has everything that the leader had at the time of the follower's previous fetch, so it
+            // counts as caught up at that time.
             follower.caught_up_at = follower.caught_up_at.max(Some(at));
         }
         follower.last_fetch = Some((now, leader_end));

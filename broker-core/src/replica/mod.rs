@@ -120,7 +120,7 @@ pub struct Replicas {
     produces: Parked<ParkedProduce>,
     /// `acks=all` requests, by the high watermark that they wait for.
     for_isr: Waiting,
-    /// `acks=1` requests, by the ackable end that they wait for.
+    /// `acks=1` requests, by the [`Log::ackable_end`] that they wait for.
     for_disk: Waiting,
     verifications: Verifications,
     markers: Markers,
@@ -511,8 +511,8 @@ impl Replicas {
         }
     }
 
-    /// Rewrites the checkpoint immediately, because a log now ends below its checkpointed high watermark. The old value
-    /// must not apply to records appended later.
+    /// Rewrites the checkpoint immediately, because a log now ends below its checkpointed high watermark. After a
+    /// restart, the old value would make records that were appended later count as committed.
     fn correct_checkpoint(&mut self, now: Instant) {
         (self.checkpoint_is_stale, self.next_checkpoint) = (true, now);
     }

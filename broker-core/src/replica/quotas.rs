@@ -55,7 +55,7 @@ impl Quotas {
         self.metered.contains_key(&connection)
     }
 
-    /// The largest fetch that the quota allows. A larger one would be throttled forever.
+    /// The largest fetch that the quota allows. A larger response would exceed the quota by itself on every retry.
     #[inline]
     pub fn max_fetch_bytes(&self, connection: ConnectionId) -> u32 {
         let metered = self.metered.get(&connection);

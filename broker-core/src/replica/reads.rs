@@ -72,7 +72,8 @@ impl Reads {
         self.0.insert(op, outstanding);
     }
 
-    /// Handles the removal of a partition's log. Keeps only the reads that a response waits for, and those will fail.
+    /// Handles the removal of a partition's log. Drops its reads, except those that a response waits for, which will
+    /// fail.
     pub fn orphan(&mut self, partition: TopicPartition) {
         self.0.retain(|_, read| {
             read.is_orphan |= read.partition == partition;

@@ -1,8 +1,8 @@
 //! Chooses the replica that a consumer reads from (KIP-392; Kafka's `ReplicaManager.findPreferredReadReplica`).
 //!
 //! A consumer that sends its rack may read from any replica, up to that replica's high watermark. Only the leader
-//! redirects consumers. A follower learns the high watermark from its next fetch response, which the leader does not
-//! send early for that purpose: without new records, it takes `replica.fetch.wait.max.ms`.
+//! redirects consumers. A follower learns the high watermark from its next fetch response. The leader does not respond
+//! early just for that, so without new records the follower learns it only after `replica.fetch.wait.max.ms`.
 
 use alloc::sync::Arc;
 
@@ -46,7 +46,7 @@ impl<'a> Selector<'a> {
         }
     }
 
-    /// Whether the reader has a rack. If so, its response may change even though the partition's log does not.
+    /// Whether the reader has a rack. If so, it may be redirected even though the partition's log has not changed.
     #[inline]
     pub fn has_rack(&self) -> bool {
         self.rack.is_some()

@@ -339,7 +339,6 @@ impl Session {
         self.partitions.keys().copied()
     }
 
-    /// Whether the session has no partitions.
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.partitions.is_empty()

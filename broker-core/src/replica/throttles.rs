@@ -25,8 +25,8 @@ pub(super) struct Throttles {
     topics: SortedMap<TopicId, ThrottledReplicas>,
     /// The rate limits in bytes per second, indexed by `ThrottleSide`.
     limits: [Option<u64>; 2],
-    /// The rate of bytes sent to followers. Every response is recorded, so a newly set throttle finds its sampling
-    /// windows already open.
+    /// The rate of bytes sent to followers. Responses are recorded even without a throttle, so that a newly set
+    /// throttle averages over sampling windows that began before it.
     sent: Rate,
     fetched: Rate,
 }

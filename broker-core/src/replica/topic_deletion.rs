@@ -89,7 +89,7 @@ impl Replicas {
         }
         let is_mistaken =
             |other: &&TopicPartition| other.partition == id.partition && self.deleted.contains(&other.topic);
-        // Skip logs with index files, because indexed segments are not read at startup.
+        // Skip logs with index files: their segments were not read at startup, so there is no content to hand over.
         let is_read = |files: &LogFiles| files.indexes.is_empty();
         let mut found = self.found.iter().filter(|(_, files)| is_read(files));
         let mistaken = *found.find(|(id, _)| is_mistaken(id))?.0;

@@ -261,7 +261,7 @@ impl Replicas {
     }
 }
 
-/// Maps coordinator errors, which producers do not expect in a Produce response, to one that they retry.
+/// Maps coordinator errors, which producers do not expect in Produce responses, to the retriable NOT_ENOUGH_REPLICAS.
 fn produce_error(error: ErrorCode, adds_partitions: bool) -> ErrorCode {
     match error {
         ErrorCode::NetworkException

@@ -19,7 +19,7 @@ pub(super) struct Reading {
     request: PendingId,
     load: LoadId,
     partition: TopicPartition,
-    /// Looked up when the read starts, because the cleaner may drop them before the read completes.
+    /// The aborted transactions, looked up when the read starts: the cleaner may drop them before it completes.
     aborted: AbortedTransactions,
 }
 

@@ -133,7 +133,7 @@ impl ShareLeader {
             let error = result.err().unwrap_or(ErrorCode::None);
             pending.acknowledged.push((*partition, error));
         }
-        // Kafka lists partitions without acknowledgements only if some other partition has valid ones.
+        // Kafka's response lists partitions without acknowledgements only if some other partition has valid ones.
         pending.acknowledged.retain(|(_, error)| has_valid || !error.is_ok());
     }
 
@@ -147,7 +147,7 @@ impl ShareLeader {
     ) -> Result<(), ErrorCode> {
         let SessionKey { group, member } = &pending.session;
         let now = env.ctx.now;
-        // A former leader returns this error too.
+        // A former leader has unloaded the share partition, so it too returns UNKNOWN_TOPIC_OR_PARTITION.
         let load = self.find(group, partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         self.wake(load);
         let applied = self.change(env, load, |records, policy| {

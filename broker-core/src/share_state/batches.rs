@@ -1,6 +1,6 @@
 //! Merges the states of offset ranges (Kafka's `PersisterStateBatchCombiner`).
 //!
-//! Writes may arrive in any order. Where two overlap, the higher delivery count wins, and on a tie the higher state.
+//! Writes may arrive in any order. Where two overlap, the higher delivery count wins, then the higher state number.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;

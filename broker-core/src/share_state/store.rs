@@ -160,7 +160,7 @@ impl Store {
     }
 
     /// New snapshots for the share partitions whose last snapshot is at least `age_ms` old, since old snapshots keep
-    /// the log from being pruned. Returns none if every snapshot is already such a rewrite.
+    /// the log from being pruned. Returns none if every latest snapshot was itself written only for that purpose.
     pub fn cold_snapshots(&self, now: Timestamp, age_ms: u64) -> Vec<(Key, StateRecord)> {
         if self
             .entries

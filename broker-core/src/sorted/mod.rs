@@ -1,7 +1,7 @@
 //! Maps and sets backed by a sorted vector, for the small collections that are common here: nodes, topics, open
 //! requests.
 //!
-//! They have the API and iteration order of `BTreeMap` and `BTreeSet`. A lookup is a binary search, and inserting in
+//! These types have the API and iteration order of `BTreeMap` and `BTreeSet`. A lookup is a binary search, and inserting in
 //! the middle shifts the later entries, so use a `BTreeMap` for many thousands of large entries. The purpose is compile
 //! time: each B-tree instantiation generates ten times as much machine code.
 
@@ -350,7 +350,6 @@ fn bounds<T, K: Ord>(list: &[T], range: &impl RangeBounds<K>, key: impl Fn(&T) -
     (from, to.max(from))
 }
 
-/// An iterator over a map's entries, in key order.
 #[derive(Debug)]
 pub struct Iter<'a, K, V>(slice::Iter<'a, (K, V)>);
 

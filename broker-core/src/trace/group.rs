@@ -91,8 +91,8 @@ pub struct GroupChanged {
     pub members: u32,
 }
 
-/// A member joined, or its epoch or assignment changed. Emitted when the coordinator decides the change, which is
-/// committed before the member learns of it.
+/// A member joined, or its epoch or assignment changed. Emitted when the coordinator decides the change. The member
+/// learns of it only later, once the change is committed.
 #[derive(Clone, Debug, Hash)]
 pub struct MemberChanged {
     pub group: GroupId,

@@ -51,7 +51,7 @@ pub enum ShareRecordKind {
     Initialized,
     /// The whole state.
     Snapshot,
-    /// The start offset and some batches. Where batches overlap, the higher delivery count wins, then the higher state.
+    /// The start offset and some batches. On overlap, the higher delivery count wins, then the higher state number.
     Update,
     /// A tombstone.
     Deleted,

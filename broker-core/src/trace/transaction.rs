@@ -96,15 +96,15 @@ pub struct TransactionsLoaded {
 /// next marker.
 #[derive(Clone, Debug, Hash)]
 pub struct TxnOffsetCommitted {
-    /// The same details as for a plain OffsetCommit.
+    /// The details that a plain OffsetCommit has too.
     pub commit: OffsetCommitted,
     pub producer_id: ProducerId,
     pub producer_epoch: ProducerEpoch,
 }
 
 /// A group coordinator appended a COMMIT marker, and a pending offset became the group's committed offset. Emitted
-/// right after the marker's [`Appended`](super::Appended), except while loading or if a later commit has replaced the
-/// offset.
+/// right after the marker's [`Appended`](super::Appended). Not emitted while the coordinator is loading, or if a later
+/// commit has replaced the offset.
 #[derive(Clone, Debug, Hash)]
 pub struct TxnOffsetApplied {
     pub group: GroupId,

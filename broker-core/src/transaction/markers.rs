@@ -62,7 +62,8 @@ impl MarkerChannel {
     /// Queues the markers of a transaction that has just been decided, or was loaded in a prepare state.
     pub fn begin(&mut self, now: Instant, delivery: Delivery) {
         let earlier = self.pending.insert(delivery.id.clone(), delivery.owner);
-        // In Kafka, this quirk is a race between two threads. Here, the earlier epoch's cleanup always loses the race.
+        // The quirk: the earlier coordinator epoch's cleanup removes the new entry. In Kafka this is a race between two
+        // threads, but here it always happens.
         if self.quirks.pending_marker_wrong_owner && earlier.is_some() {
             self.pending.remove(&delivery.id);
         }

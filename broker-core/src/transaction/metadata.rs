@@ -19,7 +19,7 @@ use crate::types::{
     ProducerEpoch, ProducerId, Timestamp, TransactionResult, TransactionState as State, TransactionVersion,
 };
 
-/// The highest epoch that a producer is given. The next one is reserved for fencing the producer.
+/// The highest epoch that a producer is given. `i16::MAX` is reserved for fencing the producer.
 const LAST_EPOCH: ProducerEpoch = ProducerEpoch(i16::MAX - 1);
 
 /// A producer id with its epoch.
@@ -285,7 +285,8 @@ impl Metadata {
         if is_retry {
             return self.repeat(result);
         }
-        // A producer may not know whether a broker has added a partition for it, so it can always abort.
+        // With no open transaction, only a commit fails: a producer may abort without knowing whether a broker opened
+        // one.
         if state != State::Ongoing && result == TransactionResult::Commit {
             return Err(ErrorCode::InvalidTxnState);
         }

@@ -47,7 +47,7 @@ impl Verifier {
         else {
             return queue.push(new);
         };
-        // If the epochs are equal, the producer has given up on its earlier request.
+        // With equal epochs, the producer has given up on its earlier request. Otherwise the lower epoch is fenced.
         let error = match old.producer_epoch == new.producer_epoch {
             true => ErrorCode::NetworkException,
             false => ErrorCode::InvalidProducerEpoch,

@@ -127,7 +127,6 @@ impl Offset {
         Offset(self.0.saturating_add(count))
     }
 
-    /// The next offset.
     #[must_use]
     #[inline]
     pub fn next(self) -> Offset {

@@ -17,8 +17,8 @@ use kafka_protocol::protocol::buf::{ByteBuf, NotEnoughBytesError};
 
 /// The maximum number of fields in a request, including the fields of all array elements.
 pub const MAX_FIELDS: usize = 250_000;
-/// The largest two-byte varint. A boolean followed by a short length can look like such a varint, and must pass even in
-/// a tiny frame.
+/// The lowest cap: the largest two-byte varint. A boolean followed by a short length can look like such a varint, and
+/// must not be capped even in a tiny frame.
 const MIN_CAP: usize = (1 << 14) - 1;
 /// The longest string that Kafka reads, in any version.
 const MAX_STRING: usize = i16::MAX as usize;
@@ -36,8 +36,8 @@ pub(crate) fn decode<T: Decodable>(bytes: &mut Bytes, version: i16) -> Option<T>
 struct Probe {
     bytes: Bytes,
     reads: usize,
-    /// Invariant: exceeds the number of elements that can be read, even when interpreted as a compact length (element
-    /// count + 1).
+    /// The cap on numbers that could be lengths. Invariant: exceeds the number of elements that can be read, even when
+    /// interpreted as a compact length (element count + 1).
     cap: u32,
     capped: Capped,
     /// Whether the last read was a single byte with the varint continuation bit set.
@@ -171,8 +171,8 @@ impl ByteBuf for Probe {
             return Err(NotEnoughBytesError);
         }
         let bytes = self.get_bytes(size);
-        // Byte strings may exceed `MAX_STRING`, but strings may not. Returning invalid UTF-8 makes only a string fail
-        // to decode.
+        // Byte strings may exceed `MAX_STRING`, but strings may not. The probe cannot tell which is being read, so it
+        // returns invalid UTF-8, which only a string fails to decode.
         Ok(if size > MAX_STRING {
             Bytes::from_static(&[0xff])
         } else {

@@ -70,7 +70,7 @@ impl MissingFeatures {
             clients.filter_map(|client| client.group.as_ref()).collect()
         };
         let mut found = self.found.clone();
-        // Without coordinators, a client's silence is no evidence that its group protocol is missing.
+        // A client that looked up a group and then went silent lacks its protocol, unless there was no coordinator.
         if has_coordinators {
             let silent = &groups(false) - &groups(true);
             found.extend(silent.into_iter().cloned().map(MissingFeature::GroupProtocol));

@@ -7,8 +7,8 @@ use broker_core::types::NodeId;
 
 use crate::Catalog;
 
-/// The maximum number of groups, topics, transactions, resources or members in a request. Applies where each costs more
-/// than a lookup.
+/// The maximum number of groups, topics, transactions, resources or members in a request. Enforced only for APIs in
+/// which handling each of them costs more than a lookup.
 pub const MAX_KEYS: usize = 4096;
 
 /// The cluster and connection state that a session needs to translate frames.

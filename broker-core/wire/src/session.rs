@@ -103,7 +103,7 @@ impl Session {
 
     /// Call this once a request that has no response has been written to the socket.
     pub fn on_sent(&mut self, cx: Context<'_>) {
-        // Such a request is always the last in flight, and finishes once the earlier ones have.
+        // A request without a response is always the last in flight, and finishes once the earlier ones have.
         if let Some(last) = self.in_flight.back_mut()
             && matches!(last.plan, Plan::OneWay(..))
         {
@@ -160,8 +160,8 @@ impl Session {
                 .push_back(Action::Request(RequestId(self.requests), request));
         }
         if let Plan::OneWay(_, true) = plan {
-            // The valid batches must be appended before the connection closes. The response to this ping proves that
-            // the broker has read them.
+            // An `acks=0` Produce failed in part, so the connection must close, but only after its valid batches are
+            // appended. The response to this ping proves that the broker has read them.
             self.requests += 1;
             self.actions
                 .push_back(Action::Request(RequestId(self.requests), ping().into()));

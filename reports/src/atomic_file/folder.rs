@@ -16,7 +16,7 @@ const RECORD: &str = "record.json";
 /// Replaces Trial's files in `folder` with the files of the sibling folder `new`. If that would overwrite any other
 /// file, nothing is changed.
 pub fn replace_folder(folder: &Path, new: &Path) -> io::Result<()> {
-    // Lock the parent folder, since two commands may keep the same trial at once. Errors are ignored, because not every
+    // Lock the parent folder, since two commands may save the same trial at once. Errors are ignored, because not every
     // system can lock a folder.
     let lock = File::open(new.join("..")).inspect(|parent| drop(parent.lock()));
     let replaced = replace(folder, new);

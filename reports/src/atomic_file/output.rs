@@ -237,8 +237,8 @@ fn filled(file: &File, fill: impl FnOnce(&mut BufWriter<&File>) -> io::Result<()
     out.flush()
 }
 
-/// Standard output or standard error, if `path` refers to the same file. Opening the file again would overwrite what
-/// the process prints.
+/// Standard output or standard error, if `path` refers to the same file. Writing through a second handle to that file
+/// would overwrite what the process prints.
 #[cfg(unix)]
 fn standard_stream(path: &Path) -> Option<File> {
     use std::os::fd::AsFd as _;

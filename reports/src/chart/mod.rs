@@ -52,7 +52,7 @@ pub fn is_loss(kind: Count) -> bool {
 }
 
 /// Each delay series with its name, worst first: by records given up, then by records remaining, then by longest delay.
-/// The series with the longest delay is moved up to at least second place, so that legends name it.
+/// The series with the longest delay is moved up to at least second place, so that even a short legend names it.
 pub fn delays(record: &RunRecord) -> Vec<(String, &DelaySeries)> {
     let all = &record.operations.delays;
     let name = |series: &DelaySeries| match &series.group {
@@ -149,8 +149,8 @@ pub fn severity(trial: &Figures) -> (Option<Reverse<Count>>, u64, Option<u64>) {
     (worst.map(|(kind, _)| Reverse(*kind)), records, trial.peak_lag)
 }
 
-/// The end of start-up, in seconds. Never later than the peak lag, so that a group that starts late cannot hide another
-/// group's peak.
+/// The end of start-up, in seconds. Never later than the time of the peak lag, so that the start-up of a late group
+/// cannot hide another group's peak.
 pub fn start_up(record: &RunRecord) -> f64 {
     let figures = record.details.figures.trials().first();
     figures.map_or(0.0, |figures| {
@@ -212,7 +212,7 @@ pub fn rate_axis(peak: f64, normal: f64) -> f64 {
 /// The `rate_axis` for the given series of one trial.
 pub fn rate_axis_of<'a>(record: &RunRecord, series: impl IntoIterator<Item = &'a [f64]>) -> f64 {
     let mut peak: f64 = 0.0;
-    // A burst in the schedule is part of the scenario, even if the producers held it back.
+    // The axis must cover the highest rate that the scenario asks for, even if the producers failed to send that fast.
     let mut normal = record.operations.offered.iter().copied().fold(0.0, f64::max);
     for rates in series {
         peak = rates.iter().copied().fold(peak, f64::max);

@@ -15,8 +15,8 @@ const SPLIT_COST: f64 = 25.0;
 /// A run of empty buckets counts as an outage if at least this many records were expected in it. By chance, that
 /// happens once in 20,000.
 const SILENT_RECORDS: f64 = 10.0;
-/// A one-second rate is an outlier beyond this many standard deviations from the mean. Four would be exceeded by chance
-/// a few times a day.
+/// A one-second rate is an outlier beyond this many standard deviations from the mean. A threshold of four would be
+/// exceeded by chance a few times per simulated day.
 const OUTLIER: f64 = 5.0;
 
 /// The number of buckets over which these rates are averaged.
@@ -94,7 +94,7 @@ fn ends_of_levels(rates: &[f64], bucket_seconds: f64) -> Vec<usize> {
     let mut steps = Vec::from_iter(values.windows(2).map(|pair| (pair[1] - pair[0]).abs()));
     steps.retain(|step| *step > 0.0);
     steps.sort_by(f64::total_cmp);
-    // When most buckets are empty, the transformed values have a standard deviation below 1, so lower the floor.
+    // When most buckets are empty, `values` have a standard deviation below 1, so lower the minimum noise estimate.
     let mean_count = rates.iter().sum::<f64>() * bucket_seconds / rates.len().max(1) as f64;
     let lowest = (1.3 * mean_count).clamp(0.05, 1.0).sqrt();
     let noise = if steps.len() * 2 > values.len() {
@@ -122,8 +122,8 @@ fn ends_of_levels(rates: &[f64], bucket_seconds: f64) -> Vec<usize> {
     }
     let ends = core::iter::successors(Some(values.len()), |end| Some(best[*end].1).filter(|start| *start > 0));
     let mut ends = Vec::from_iter(ends);
-    // At low rates, an outage is obvious long before it would justify two splits, so add runs of empty buckets
-    // explicitly.
+    // At low rates, an outage is obvious long before it outweighs the `SPLIT_COST` of its two edges, so split at runs
+    // of empty buckets explicitly.
     let mut start = 0;
     for run in rates.chunk_by(|one, other| (*one == 0.0) == (*other == 0.0)) {
         if run[0] == 0.0 && run.len() as f64 * mean_count >= SILENT_RECORDS {

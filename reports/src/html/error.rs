@@ -33,7 +33,6 @@ pub enum Error {
         /// The newest format version that this build can read.
         known: u32,
     },
-    /// A file cannot be written.
     #[error("write {}: {cause}", path.display())]
     Write { path: PathBuf, cause: io::Error },
 }

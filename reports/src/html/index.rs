@@ -278,7 +278,7 @@ fn verdicts(folder: &Path, scenarios: &[ScenarioSummary]) -> Result<String, Erro
     Ok(table(head, &rows.collect::<Result<String, Error>>()?))
 }
 
-/// The table of steps by faults, if a hunt has derived any for the scenario.
+/// The table of a hunt's derived faults, with a row per step and a column per action, if the scenario has any.
 fn derived_faults(ScenarioSummary { row, .. }: &ScenarioSummary) -> Option<String> {
     let derived = row.derived.as_ref()?;
     let cells = |tag: &str, texts: &[String]| {

@@ -78,7 +78,7 @@ fn lag(record: &RunRecord) -> String {
     let misses = record.misses().map(|(_, miss)| miss);
     let bounds = misses.filter(|miss| miss.lag_of.is_some());
     let bounds: Vec<_> = bounds.filter_map(|miss| Some((miss, miss.below?))).collect();
-    // Two seconds' worth of lag is healthy, so keep it from filling the chart, unless a lag bound was missed.
+    // Unless a lag bound was missed, extend the axis to two seconds' worth of records, so that healthy lag looks small.
     let healthy = if bounds.is_empty() {
         chart::normal_rate(record.useful_throughput(), &[])
     } else {

@@ -53,7 +53,7 @@ pub struct Timeline {
     /// Transactions as their coordinators saw them, ordered by start time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub transactions: Vec<Transaction>,
-    /// Absent in older files.
+    /// The data for the animated picture of the cluster. Absent in older files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub picture: Option<Picture>,
 }
@@ -373,7 +373,6 @@ pub struct Command {
     pub purpose: Purpose,
     /// The purpose in human-readable form.
     pub label: String,
-    /// The command line.
     pub command: String,
 }
 

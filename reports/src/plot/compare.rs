@@ -14,7 +14,7 @@ use crate::record::RunRecord;
 const MARGIN: f64 = 28.0;
 /// The top edge of the first row of cells.
 const TOP: f64 = 88.0;
-/// The colour of all partitions except the worst.
+/// The colour of all partitions except the one with the highest lag.
 const OTHER: Colour = Colour::hex(0x8a_9bb5);
 /// The height of a run's throughput strip.
 const STRIP: f64 = 84.0;

@@ -36,7 +36,7 @@ pub fn drawing(record: &RunRecord) -> Drawing {
         ..Values::default()
     };
     let mut drawing = Drawing::titled(format!("Delay: {}", title(record)));
-    // The rows begin below the label of start-up.
+    // Leave space above the axis for the rows of markers, which begin below the "start-up" label.
     let headroom = match unfinished.len() {
         0 => 0.0,
         rows => ROW * (rows as f64 + 1.5),

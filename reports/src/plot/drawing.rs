@@ -102,7 +102,6 @@ pub enum Shape {
         radius: f64,
         colour: Colour,
     },
-    /// A line of text.
     Text(Text),
 }
 

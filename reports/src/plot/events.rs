@@ -16,8 +16,8 @@ const FAULT: Colour = Colour::hex(0x6b_7280);
 /// The colour of findings that the contract allows.
 const ALLOWED: Colour = Colour::hex(0xb4_5309);
 const LANE: f64 = 18.0;
-/// The maximum number of label lanes; more would crowd out the plot. Events that do not fit are only shaded and
-/// counted.
+/// The maximum number of lanes, which are the rows of labels above the plot. More would crowd out the plot. Events that
+/// do not fit are only shaded and counted.
 const LANES: usize = 6;
 /// The opacity of the shading for one, two, and three or more simultaneous faults. Capped so that many faults do not
 /// hide the values.
@@ -48,7 +48,7 @@ struct Event {
 impl Events {
     /// Collects a record's events, and assigns each a lane above the plot.
     pub fn of(record: &RunRecord, timeline: Timeline) -> Events {
-        // Place lines first, so that faults are the ones left out if lanes run short.
+        // Place the vertical lines first, so that faults are the events left unlabelled if lanes run short.
         let mut events = lines(record, timeline);
         events.extend(faults(record, timeline));
         let extents: Vec<Extent> = events.iter().map(Event::extent).collect();

@@ -238,7 +238,7 @@ fn notes(record: &RunRecord) -> Vec<String> {
     notes
 }
 
-/// An owner's colour. Every other dozen owners is darker, since stripes cannot be seen in thin rows.
+/// An owner's colour. Every second dozen of owners gets darker colours, since thin rows cannot show stripes.
 fn colour_of(owner: usize) -> Colour {
     let colour = OWNERS[owner % OWNERS.len()];
     let (r, g, b) = colour.rgb;

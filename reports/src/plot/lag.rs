@@ -244,7 +244,7 @@ fn is_hot(ranked: &[(u64, &LagSeries)]) -> bool {
 /// The highest lag after start-up. For a total, this is the same figure that the terminal prints.
 fn peak(record: &RunRecord, series: &LagSeries) -> u64 {
     let group = record.details.account.groups.get(&series.consumer);
-    // Older records have the figure only for the group that was furthest behind.
+    // Older run records store the peak lag only for the group that was furthest behind.
     let mut trials = record.details.figures.trials().iter();
     let headline = trials.find(|trial| trial.peak_lag_group.as_ref() == Some(&series.consumer));
     // A partition that has all of the lag must show the same peak as the total.

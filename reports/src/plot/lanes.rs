@@ -1,4 +1,4 @@
-//! Assigns labels to lanes so that they do not overlap.
+//! Assigns labels to lanes (rows above a plot) so that they do not overlap.
 
 /// The horizontal extent of an event's band and label, in pixels.
 #[derive(Clone, Copy, PartialEq, Debug)]

@@ -13,7 +13,7 @@ use crate::record::{LatencySeries, RunRecord};
 /// Line widths: thin for the median, thick for the p99.
 pub(super) const P50: f64 = 1.3;
 pub(super) const P99: f64 = 3.2;
-/// The number of line segments of a distribution curve between one nine and the next.
+/// The number of line segments of a distribution curve from one percentile tick to the next, such as 99 % to 99.9 %.
 const STEPS: u32 = 40;
 
 pub(super) const fn colour(span: Span) -> Colour {

@@ -6,9 +6,8 @@ use super::sheet::{BOTTOM, LEGEND, QUIET, SMALL};
 use crate::numbers::counted;
 use crate::record::RunRecord;
 
-/// The colour of a rebalance marker.
 const REBALANCE: Colour = Colour::hex(0x7a_3db8);
-/// With more rebalances than this, the markers have no flags.
+/// With more rebalances than this, the markers are drawn without the triangle at their top.
 const FLAGS: usize = 40;
 
 /// The times of all rebalances, ascending. Omits the epochs in which a group formed, before any member owned a

@@ -119,8 +119,8 @@ pub fn drawing(record: &RunRecord) -> Drawing {
         let peak = rates.iter().copied().fold(0.0, f64::max);
         drawing.text(Text::new((left, y + 19.0), 13.0, QUIET, meaning));
         if max > 0.0 {
-            // Prefer the headline throughput. A mean that includes the drain after the load would contradict the
-            // terminal output.
+            // For the useful throughput, show the figure that the terminal prints. A mean that includes the time after
+            // the load ended would contradict it.
             let mean = match headline.filter(|_| useful == Some(index)) {
                 Some(throughput) => format!("throughput {}", Figure::Throughput.show(throughput)),
                 None => format!("mean {}", per_second(mean_while_active(rates))),

@@ -1,4 +1,4 @@
-//! Lag as exporters report it and as charts draw it, and when clients had recovered.
+//! Lag as monitoring tools report it and as charts draw it, and the time at which clients had recovered.
 
 use std::collections::BTreeMap;
 
@@ -41,7 +41,7 @@ impl RunRecord {
     /// Older records have peaks only for readers of a single partition; other readers fall back to the lag at the
     /// bucket's end.
     pub fn lag_peaks_by_partition(&self) -> Vec<LagSeries> {
-        // Reversed, so that a group's series takes precedence over that of members with the same name.
+        // The last duplicate key wins, so reverse the list: a group's series then beats that of same-named consumers.
         let peaks = self.operations.partition_lag_peaks.iter().rev();
         let peaks = BTreeMap::from_iter(peaks.map(|lag| ((&*lag.consumer, &*lag.partition), &lag.records)));
         let mut all = self.lag_by_partition();

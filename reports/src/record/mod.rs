@@ -65,7 +65,6 @@ pub struct RunRecord {
     pub schema_version: u32,
     /// The version of Trial that ran the trial.
     pub build: String,
-    /// The scenario's name.
     pub scenario: String,
     /// The lesson that the scenario demonstrates.
     pub teaches: String,
@@ -164,7 +163,7 @@ pub struct FindingLine {
     pub unit: Option<String>,
     /// A sentence that describes the first finding.
     pub evidence: String,
-    /// The simulation step of the first finding.
+    /// The number of the event at which the first finding occurred.
     pub step: u64,
     /// The simulated time of the first finding, in nanoseconds.
     pub time_ns: u64,
@@ -184,12 +183,12 @@ pub struct Measured {
     /// The time window as text, such as `from 50s until 1m`. Empty for the whole trial.
     pub window: String,
     /// The measured value. If the bounds apply to every value of a series, this is the worst one: closest to the
-    /// bounds, or furthest outside them. `None` if the measure's subject never appeared.
+    /// bounds, or furthest outside them. `None` if what is measured, such as a group, never appeared in the trial.
     pub value: Option<f64>,
     /// When `value` occurred, in seconds. `None` for a value that covers the whole period.
     pub at: Option<f64>,
-    /// Whether the value is within the bounds. `None` if a limit ended the trial too early, or the measure cannot be
-    /// seen in wire traffic.
+    /// Whether the value is within the bounds. `None` if one of the scenario's limits ended the trial too early, or if
+    /// the measure cannot be derived from real clients' requests and responses.
     #[serde(rename = "met")]
     pub is_met: Option<bool>,
     /// The result as a sentence.
@@ -247,8 +246,8 @@ impl StableSeries {
     }
 }
 
-/// A node's hardware usage until load and faults ended. Utilizations are fractions, from 0 to 1, of the time since the
-/// first record was sent.
+/// A node's hardware usage, from the first send until the load and faults ended. Each utilization is a fraction of that
+/// period, from 0 to 1.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct NodeUsage {
     /// The node's name, such as `broker 1` or `client checkout/1`.
@@ -296,7 +295,6 @@ pub struct DiskSeries {
 /// there were none.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct LatencySeries {
-    /// Which latency the series measures.
     pub span: Span,
     pub p50: Vec<Option<f64>>,
     pub p99: Vec<Option<f64>>,
@@ -343,7 +341,7 @@ pub struct GroupSeries {
     pub owners: Vec<OwnerBand>,
     /// The times at which the group got a new generation or epoch, in seconds.
     pub rebalances: Vec<f64>,
-    /// The resolution of `owners` in seconds, if there were too many bands to keep; 0 if they are exact.
+    /// If `owners` had too many bands, the resolution in seconds to which they were merged. 0 if they are exact.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub owners_from: f64,
     /// How many members had no partition at the end.
@@ -351,7 +349,6 @@ pub struct GroupSeries {
     pub idle: u64,
 }
 
-/// Counts of a consumer group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct GroupTotals {
@@ -441,7 +438,7 @@ impl RunRecord {
         peaks.cloned().unwrap_or_else(|| series.gaps().collect())
     }
 
-    /// The headline throughput in each bucket. Older records have only what was committed.
+    /// The useful throughput in each bucket. Older records lack it, and fall back to the committed throughput.
     pub fn useful_throughput(&self) -> &[f64] {
         let useful = &self.operations.useful_throughput;
         if useful.is_empty() {
@@ -456,7 +453,7 @@ impl RunRecord {
         self.faults.iter().chain(&self.operations.other_faults)
     }
 
-    /// The missed measures whose values were kept.
+    /// The measures that missed their bounds, each with the data for its plot. Those without such data are left out.
     pub fn misses(&self) -> impl Iterator<Item = (&Measured, &Miss)> {
         let misses = self.operations.misses.iter();
         misses.filter_map(|miss| Some((self.measures.get(miss.measure)?, miss)))

@@ -47,7 +47,7 @@ pub struct Operations {
     /// By partition, the furthest that its last stable offset was behind the high watermark at any moment of each bucket.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub stable_gap_peaks: BTreeMap<String, Vec<u64>>,
-    /// Records per second that the scenario's producers were to send, on average. Empty unless some were not sent.
+    /// Records per second that the scenario told its producers to send, on average. Empty if they sent them all.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub offered: Vec<f64>,
     /// The extremes of each group's lag, which the values at the ends of buckets can miss.
@@ -89,7 +89,7 @@ pub enum Indicator {
     ProduceErrors,
     /// The records that a program sent again in each bucket.
     ProduceRetries,
-    /// The HTTP requests of a load that were accepted in each bucket.
+    /// The number of HTTP requests of a `[[requests]]` load that were accepted in each bucket.
     RequestsAccepted,
     /// The HTTP requests of a load that were refused in each bucket.
     RequestsRefused,

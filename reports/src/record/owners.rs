@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use super::{GroupSeries, OwnerBand};
 
-/// Roughly the number of bands that a plot can show.
+/// Roughly the number of `OwnerBand`s that the assignment plot can show.
 const MAX_BANDS: usize = 10_000;
-/// The first resolution that is tried, in seconds.
+/// The first resolution at which bands are merged, in seconds. It doubles until few enough bands remain.
 const FINEST: f64 = 0.125;
 
 impl GroupSeries {

@@ -127,7 +127,7 @@ pub struct AnomalyMark {
 pub type Anomalies = BTreeMap<Count, BTreeMap<String, u64>>;
 
 impl Count {
-    /// The counts that should be zero, worst first.
+    /// The counts that are zero if nothing went wrong, worst first.
     pub const ANOMALIES: &[Count] = &[
         Count::Lost,
         Count::Skipped,
@@ -139,7 +139,7 @@ impl Count {
         Count::OutOfOrder,
     ];
 
-    /// The counts that need not be zero, but should not grow.
+    /// The counts that may be nonzero in a healthy trial, but for which an increase is a change for the worse.
     pub const UNPROCESSED: &[Count] = &[Count::Remaining, Count::DeadLettered, Count::Aborted];
 
     /// The count's name in tables.

@@ -8,7 +8,7 @@ pub enum Subject {
     Topic(String),
     /// A group, or consumers without a group.
     Group(String),
-    /// No single topic or group.
+    /// The cluster as a whole, rather than one topic or group.
     #[default]
     Cluster,
 }

@@ -31,7 +31,7 @@ impl RecordCounts {
         for &(name, amount) in amounts.iter().take(MAX_NAMED) {
             parts.push(match self.topics.get(name).filter(|topic| topic.get(count).is_some()) {
                 Some(topic) => {
-                    // A record whose send failed may be stored, even twice, but cannot be lost.
+                    // Failed sends are part of the total except for `Lost`: only acknowledged records can be lost.
                     let failed = if count == Count::Lost { 0 } else { topic.failed.records };
                     let not_sent = if count == Count::NotSent { amount.records } else { 0 };
                     let all = (topic.acknowledged.records + failed + not_sent).max(amount.records);

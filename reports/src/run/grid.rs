@@ -15,7 +15,7 @@ use crate::summary::Cell;
 use crate::table::{self, Table};
 use crate::{chart, escape};
 
-/// The cells of one scenario.
+/// The results of one scenario, with a row for each combination of settings (a `Cell`).
 #[derive(Debug)]
 pub struct Grid<'a> {
     pub(crate) scenario: &'a str,
@@ -115,7 +115,7 @@ impl<'a> Grid<'a> {
         legend
     }
 
-    /// Advice on how to observe a complete recovery. Ignores cells in which a group cannot keep up.
+    /// Advice on how to let a trial run until recovery is complete. Ignores cells in which a group cannot keep up.
     fn advice(&self) -> Option<String> {
         let mut rows = self.rows.iter().filter(|row| row.record_counts().overload().is_none());
         rows.find_map(|row| row.summary.row.details.figures.recovery_advice())
@@ -300,7 +300,7 @@ impl Row<'_> {
     }
 }
 
-/// Rounded like a figure, without a unit.
+/// Formats a number without a unit, rounded in the same way as the peak lag.
 fn number(value: f64) -> String {
     Figure::PeakLag.show(value)
 }

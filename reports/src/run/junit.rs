@@ -120,7 +120,7 @@ fn skipped_case(prefix: &str, file: &str, requirement: &Requirement) -> TestCase
     case
 }
 
-/// An accepted finding is a skipped case, as an expected failure is in other test runners.
+/// The test case for a finding that the user has accepted as known. It is skipped, like an expected failure elsewhere.
 fn known_case(name: &str, scenario: &ScenarioSummary, row: &FindingRow) -> Option<TestCase> {
     let mut status = TestCaseStatus::skipped();
     status.set_message(printable(&format!("{}: {}", row.status, row.finding.known.as_ref()?)));

@@ -34,7 +34,6 @@ pub const FILE: &str = "summary.json";
 /// The results of all scenarios of a run.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct RunSummary {
-    /// The version of the summary format.
     pub schema_version: u32,
     /// Version and fingerprint of the program that ran the trials.
     pub build: String,
@@ -52,7 +51,7 @@ pub struct RunSummary {
     /// The scenarios that were selected or are in the baseline but ran no trial, each with the reason.
     #[serde(default, skip_serializing_if = "Requirements::is_empty")]
     pub not_run: Requirements,
-    /// For a shard of a run, a hash of all scenarios and seeds that the shards divide. Absent before 0.11.0.
+    /// For a shard, a hash of the scenarios and seeds of the whole run, before it was split. Absent before 0.11.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub selection: Option<String>,
 }
@@ -72,13 +71,13 @@ pub struct ScenarioSummary {
     pub failures: Vec<FailureSummary>,
 }
 
-/// The failed trials that share a signature or, in a hunt of real programs, a finding's identity.
+/// The failed trials that have the same signature or, in a hunt of real programs, the same identified finding.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FailureSummary {
     /// The check and the category of the failure.
     pub signature: String,
-    /// The signature for display, if the check has a descriptive name in addition to its id. For a finding, the
-    /// finding's identity.
+    /// The signature for display, if the check has a descriptive name in addition to its id. In a hunt of real
+    /// programs, the identity of the finding instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub title: Option<String>,
     /// The verdict of these trials; absent in older summaries.
@@ -367,7 +366,7 @@ impl RunSummary {
     }
 
     fn records_markdown(&self) -> String {
-        /// CI systems limit the size of a page.
+        /// The rows shown per table. There is a limit because CI systems cap the size of a job's summary page.
         const MAX_ROWS: usize = 50;
         let mut text = String::new();
         for mut table in self.record_tables() {
@@ -469,7 +468,7 @@ impl ScenarioSummary {
         let otherwise = if !missing.is_empty() {
             (Word::Missed, format!("{} was never found", missing.join(", ")))
         } else if row.expected.is_empty() && matches!(row.verdict, Word::Found | Word::Missed) {
-            // Older summaries do not list what is expected.
+            // Older summaries do not list the expected anomalies, so keep the verdict that they stored.
             (row.verdict, row.detail.clone())
         } else if row.expected.iter().any(|one| one.trials > 0) {
             (Word::Found, found)
@@ -519,7 +518,8 @@ impl ScenarioSummary {
             }
         }
         if other.seeds.first() < self.seeds.first() {
-            // A grid cell's replay command uses its first seed, so take the cell with the lowest seeds.
+            // A `--vary` cell's replay command names its first seed, so keep the cell of the part with the lowest
+            // seeds.
             self.row.cell.clone_from(&other.row.cell);
         }
         self.seeds.extend(other.seeds);

@@ -1,7 +1,7 @@
 //! Keeps the user's secrets out of everything that this process prints or writes.
 //!
-//! Code that reads user input calls [`hide`] for each secret in it. The command's stdout and stderr and the file writer
-//! call [`redact`], so code in between may quote any value in a message.
+//! Code that reads user input calls [`hide`] for each secret in it. Everything that is written to stdout, stderr or a
+//! file passes through [`redact`], so other code may safely quote any value in a message.
 
 mod redactor;
 
@@ -19,8 +19,8 @@ static HIDDEN: RwLock<Option<Redactor>> = RwLock::new(None);
 
 /// Registers a secret, which [`redact`] then replaces, however an output format has escaped it.
 ///
-/// Short values, numbers and lower-case words are not hidden. They could also be keys or figures in a file that must
-/// stay readable, and masking them in a sentence would give them away.
+/// Short values, numbers and lower-case words are not hidden. They may also occur as keys or figures in a file that
+/// must stay readable, and a reader could guess a masked word from the sentence around it.
 pub fn hide(value: &str) {
     let is_word = |line: &str| {
         line.bytes()

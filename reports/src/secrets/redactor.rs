@@ -11,9 +11,9 @@ use super::MASK;
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 /// The maximum assumed length of each part of a JSON Web Token.
 const LONGEST_SECRET: usize = 16 << 10;
-/// Shorter values are not redacted, since they would match in any output.
+/// Secrets shorter than this are not redacted, since they would match in any output.
 const SHORTEST_SECRET: usize = 4;
-/// Shorter values are redacted only where they are a whole word.
+/// Secrets shorter than this are redacted only where they are a whole word.
 const SHORTEST_INFIX: usize = 8;
 
 /// Replaces known secrets in a stream, even if a secret is split across writes.

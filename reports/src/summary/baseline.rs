@@ -12,13 +12,13 @@ use crate::table::{Cell, Table};
 pub struct BaselineVerdict {
     /// The number of figures that were judged. If 0, the scenario was not compared, and `notes` says why.
     pub judged: u64,
-    /// Whether the comparison leaves a doubt: a figure is unknown or has too few seeds, or the test has become weaker.
+    /// Whether the comparison is incomplete: a figure is unknown or has too few seeds, or the scenario now tests less.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub is_partial: bool,
     /// Whether the baseline lacks the scenario, which then has only its own requirements to meet.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub is_added: bool,
-    /// The reason with which the scenario's `allow` accepts a doubt.
+    /// If the scenario's `allow` accepts an incomplete comparison (see `is_partial`), the reason that it gives.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub accepted: Option<String>,
     /// A sentence for each figure that is worse.
@@ -91,7 +91,7 @@ impl BaselineVerdict {
         }
     }
 
-    /// The improvements that offset a worse run, if there are any.
+    /// If the run is worse than the baseline, the figures that improved nonetheless, as text.
     pub fn gains(&self) -> Option<String> {
         (self.is_worse() && !self.gained.is_empty()).then(|| self.gained.join("; "))
     }

@@ -68,7 +68,7 @@ pub struct AllowedCount {
 }
 
 impl AllowedCount {
-    /// How many reasons are kept.
+    /// The maximum number of entries in `reasons`.
     pub const REASONS: usize = 8;
 
     /// The short name of a clause, which is the part before the colon: `acks=1` for `acks=1: the leader alone …`.
@@ -160,8 +160,7 @@ pub struct SummaryRow {
     pub teaches: String,
     pub trials: u64,
     pub verdict: Word,
-    /// Context for the verdict: the failure's signature and share of trials, the reason, or what is missing. May be
-    /// empty.
+    /// Text for the verdict: a failure's signature and share of trials, a reason, or what did not occur. May be empty.
     pub detail: String,
     /// The anomalies that the contract allowed.
     pub allowed: Vec<AllowedCount>,

@@ -1,4 +1,4 @@
-//! Adds the requirements that can only be decided over all of a scenario's trials to those of the single trials.
+//! A scenario's requirements: those decided per trial, plus those that can only be decided over all of its trials.
 
 use super::SummaryRow;
 use crate::requirements::{Kind, Listing, Requirement, Requirements};
@@ -34,9 +34,9 @@ impl SummaryRow {
         all
     }
 
-    /// Derives unchecked requirements from the coverage, which is the only source for summaries from before 0.11.0 and
-    /// for faults injected into a running cluster. Skips a hunt's derived faults, which often have no effect and which
-    /// the user did not request.
+    /// Adds the requirements that `coverage` shows to be unchecked. Summaries from before 0.11.0, and faults injected
+    /// into a running cluster, record this nowhere else. Skips a hunt's derived faults, which often have no effect and
+    /// which the user did not request.
     fn add_from_coverage(&self, all: &mut Requirements) {
         let lacks = |kinds: &[Kind]| !self.details.requirements.iter().any(|one| kinds.contains(&one.kind));
         if lacks(&[Kind::Fault])

@@ -55,7 +55,7 @@ enum Length {
 
 fn render(rows: &[SummaryRow], width: usize, colour: bool, length: Length) -> String {
     let is_brief = length == Length::Brief;
-    // Omit the lesson of a failed scenario, since the failure may have disproved it.
+    // Omit the lesson (`teaches`) of a failed scenario, since the failure may have disproved it.
     let has_lesson = |row: &SummaryRow| {
         ROWS_WITH_LESSONS.contains(&rows.len()) && row.verdict.is_as_expected() && !row.teaches.is_empty()
     };
@@ -235,7 +235,7 @@ fn counts(text: &mut String, row: &SummaryRow, length: Length) {
     }
 }
 
-/// A short form of every cause that the record counts do not cover.
+/// One short line with the causes of trouble that the record counts do not show, such as failed commits.
 fn in_short(row: &SummaryRow) -> String {
     let details = &row.details;
     let commits = details.failed_commits.values().map(|error| error.count).sum();
@@ -375,7 +375,7 @@ fn work(row: &SummaryRow) -> Option<String> {
         (dead_lettered, "dead-lettered"),
         (skipped, "skipped"),
     ];
-    // The record tables already have the other counts, and count each record only once.
+    // Show only retries: the record tables already have the other three totals, and count each record only once.
     if !row.details.account.is_empty() {
         more = vec![(retried, "retried")];
     }
@@ -385,7 +385,7 @@ fn work(row: &SummaryRow) -> Option<String> {
     parts.push(if trials.len() as u64 == row.trials {
         numbers::counted(trials.iter().map(|trial| trial.rebalances).sum(), "rebalance") + " after start-up"
     } else {
-        // The total includes the epochs in which groups formed.
+        // This total includes the epochs in which groups first formed, so it is not labelled as rebalances.
         numbers::counted(rebalances, "group epoch")
     });
     (row.groups != GroupTotals::default()).then(|| format!("groups: {}", parts.join(" · ")))

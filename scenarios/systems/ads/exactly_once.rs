@@ -34,7 +34,8 @@ async fn counter(env: Env) {
         }
         match count(&env, &producer, &consumer, &clicks).await {
             Ok(()) => {}
-            // The group has rebalanced, for example. Whoever owns the partitions now counts these clicks again.
+            // After a rebalance, for example. Abort and rewind, so that the partitions' owner counts these clicks
+            // again.
             Err(TransactionError::Abortable(_)) => {
                 producer.abort_transaction().await.expect("no other counter has its id");
                 for click in clicks.iter().rev() {

@@ -87,7 +87,7 @@ async fn crawler(env: Env, protocol: GroupProtocol) {
 }
 
 /// Moves each record from a retry topic back to `addresses` once it has waited for `wait`. All records in a topic have
-/// the same delay, so there is no head-of-line blocking.
+/// the same delay, so waiting for one never holds up a later record that is already due.
 async fn waiting_room(env: Env, topic: &'static str, wait: Duration) {
     let producer = env.producer(ProducerConfig::default());
     let mut consumer = env.consumer(member_of(topic));

@@ -111,7 +111,7 @@ fn last_answer(workers: u32, partitions: u32) -> f64 {
     answered * 1_000.0
 }
 
-/// Workers without a partition have nothing to do.
+/// More workers help only if there are more partitions too, since a worker without a partition is idle.
 #[test]
 #[ignore = "long"]
 fn four_times_the_workers_need_four_times_the_partitions() {

@@ -79,8 +79,8 @@ async fn transcoder(env: Env, polls: bool) {
             while polls && futures::poll!(&mut job).is_pending() {
                 let assigned = consumer.assignment();
                 consumer.pause(&assigned);
-                // A newly assigned partition is not paused yet, so it can return records. If it is assigned again, they
-                // are redelivered.
+                // A newly assigned partition is not paused yet, so it can return records. A partition that is assigned
+                // again redelivers its record, so drop any copy that is already waiting.
                 for upload in consumer.poll(SECOND).await.expect("a place in the group") {
                     waiting.retain(|other| other.partition != upload.partition);
                     waiting.push_back(upload);
@@ -91,7 +91,7 @@ async fn transcoder(env: Env, polls: bool) {
             }
             work.done();
             let next = Offset(upload.offset().0 + 1);
-            // The coordinator would accept the offset of a partition that another member has taken over.
+            // Commit only if this member still owns the partition, because the coordinator does not check that.
             if consumer.assignment().contains(&upload.partition) {
                 let _ = consumer.commit_offsets(&[(upload.partition.clone(), next)]).await;
             }

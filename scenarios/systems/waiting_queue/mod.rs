@@ -17,8 +17,8 @@ const EVERY: Duration = Duration::from_secs(300);
 const AT_ONCE: usize = 100;
 const EVENTS: i32 = 2;
 
-/// The scenario. One doorman is killed `dies_after` seconds into the first round of admissions, and the other as far
-/// into the second.
+/// The scenario. A doorman is a consumer that admits visitors. One is killed `dies_after` seconds into the first round
+/// of admissions, and the other equally long into the second.
 fn stage(dies_after: f64) -> String {
     let (first, second) = (300.0 + dies_after, 600.0 + dies_after);
     format!(
@@ -121,8 +121,8 @@ fn next_call(env: &Env) -> SimTime {
     SimTime::after(EVERY * (calls + 1))
 }
 
-/// The admitted visitors, read from the `admitted` topic. A doorman that takes over cannot infer them from the
-/// committed offset.
+/// The admitted visitors, read from the `admitted` topic. A doorman that takes over needs this, because its predecessor
+/// may have admitted visitors beyond the committed offset.
 struct Inside {
     visitors: BTreeSet<Vec<u8>>,
     admissions: ConsumerClient,

@@ -118,7 +118,7 @@ fn with_the_match_as_key_each_is_seen_in_its_order() {
     football(100, true, 3).sweep(seeds()).assert_pass();
 }
 
-/// A board shows 500 events a second.
+/// A thousand matches produce 1,000 events a second, but one scoreboard can display only 500.
 #[test]
 #[ignore = "long"]
 fn one_board_cannot_keep_up_with_a_thousand_matches() {

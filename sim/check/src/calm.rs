@@ -1,7 +1,7 @@
 //! Calm periods: the only times at which timer rules are evaluated.
 //!
 //! A calm period begins at a tick at which the cluster is healthy and no fault is active, and ends with the next
-//! disturbance of any node. Timer rules therefore need no excuses.
+//! disturbance of any node. So the rules that check timers never have to ask whether a fault excuses a delay.
 
 use core::time::Duration;
 

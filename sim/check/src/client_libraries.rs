@@ -40,7 +40,7 @@ pub(crate) enum Behaviour {
     StopsAtGap,
     /// A client does not use a topic that was recreated while it ran.
     KeepsTopicIds,
-    /// A consumer ignores the leader epochs of its positions.
+    /// A consumer does not validate its position against the leader epoch, and so cannot detect log truncation.
     SkipsValidation,
 }
 

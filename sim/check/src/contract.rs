@@ -44,7 +44,7 @@ pub struct Contract {
     pub producers: Vec<ProducerGroup>,
     /// The simulated consumers that are not in a group.
     pub consumers: Vec<ConsumerGroup>,
-    /// The consumers that never seek, pause or spend time on a record, so that a stall is visible on the wire.
+    /// The consumers that never seek, pause or spend time on a record, so that any gap in their fetches is a stall.
     pub(crate) steady_consumers: Vec<ConsumerGroup>,
     /// The names of the consumers and workers that initially read from the log start, despite
     /// `auto.offset.reset=latest`.
@@ -64,7 +64,7 @@ pub struct Contract {
     pub is_from_wire: bool,
     /// Whether the brokers are real Kafka nodes, whose events are derived from their files and responses.
     pub has_real_brokers: bool,
-    /// The nodes of real processes: the programs, and the command or the clients of `serve`.
+    /// The nodes of real processes: the scenario's programs, and the user's command or the clients of `trial serve`.
     pub real_clients: Vec<NodeId>,
     /// The real clients that are restarted when they fail.
     pub restarting: Vec<NodeId>,
@@ -80,7 +80,7 @@ pub struct Contract {
     /// Whether `allow` names `missing-output`.
     pub(crate) allows_missing_outputs: bool,
     pub(crate) policy: Policy,
-    /// The number of sends between rounds of forgetting settled records. `None` keeps all records.
+    /// The number of sends between passes that drop already judged records to save memory. `None` keeps all records.
     pub forget_every: Option<usize>,
     /// The per-record data to collect.
     pub(crate) records: RecordOptions,
@@ -100,7 +100,8 @@ pub struct RecordOptions {
     pub objectives: Vec<Objective>,
     /// Whether to list every send.
     pub sends: bool,
-    /// Whether to keep every send's key and what each reader did with the record. This disables forgetting.
+    /// Whether to keep every send's key and what each reader did with it. Records are then never dropped to save
+    /// memory.
     pub readings: bool,
 }
 
@@ -202,7 +203,8 @@ impl Contract {
                 .filter_map(|name| Check::from_name(name))
                 .collect(),
             policy: Policy::of(scenario),
-            // This many sends use about a twentieth of the memory limit, or of the default limit if that is lower.
+            // Allow 4 KiB of the memory limit per send, up to a cap. The sends then take about a twentieth of the
+            // limit.
             forget_every: (!is_from_wire).then_some((scenario.limits.memory >> 12).min(1 << 18) as usize),
             records: RecordOptions::default(),
             invariants: scenario.invariants.clone(),
@@ -260,7 +262,8 @@ impl Contract {
         self.real_clients.is_empty() || self.real_clients.contains(&node)
     }
 
-    /// Like `is_under_test`, but excludes the command, which may stop consuming at any time.
+    /// Like `is_under_test`, but excludes the user's command, which unlike `[[programs]]` may stop consuming at any
+    /// time.
     pub fn is_service(&self, node: NodeId) -> bool {
         self.real_clients.is_empty() || self.instances.contains_key(&node)
     }

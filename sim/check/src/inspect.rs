@@ -49,7 +49,7 @@ impl Checks {
         Some(partition.replicas[append.slot as usize].node)
     }
 
-    /// Whether any partition has lost records that had already been deleted.
+    /// Whether data loss in any partition included records that had already been deleted.
     pub fn has_lost_deleted_records(&self) -> bool {
         let mut versions = self
             .model

@@ -120,7 +120,7 @@ pub struct Checks {
     now: At,
     /// The offset commit whose events are currently arriving.
     commit: Option<model::groups::commit::Commit>,
-    /// The start of the last period of program silence that was checked for a definite loss.
+    /// When programs last made progress, as of the last `check_for_certain_loss`, so that no silence is checked twice.
     examined_silence: Option<At>,
     over_budget: Option<String>,
 }
@@ -154,7 +154,7 @@ pub struct Judged {
     pub load: OfferedLoad,
     /// Totals over all consumer groups.
     pub groups: GroupTotals,
-    /// Whether everything that has not settled is explained by findings about clients or by a weakness of Kafka.
+    /// Whether every part that failed to settle is explained by a finding about a client, or by a weakness of Kafka.
     pub is_explained: bool,
     /// When and where more replicas lost records than their topic is configured to tolerate, if that ever happened.
     pub over_budget: Option<String>,
@@ -256,14 +256,14 @@ impl Checks {
         if waits.is_empty() { Ok(()) } else { Err(waits) }
     }
 
-    /// How many records have been judged and forgotten, and the highest uid among them.
+    /// How many records have been judged and then forgotten (dropped to save memory), and the highest uid among them.
     #[inline]
     pub fn forgotten(&self) -> (usize, Option<history::Uid>) {
         let sends = &self.model.sends;
         (sends.sends.end() - sends.sends.count(), sends.last_forgotten)
     }
 
-    /// Whether this record has been judged and forgotten.
+    /// Whether this record has been judged, and then dropped to save memory.
     pub fn has_forgotten(&self, uid: history::Uid) -> bool {
         self.model.sends.has_forgotten(uid)
     }
@@ -273,8 +273,8 @@ impl Checks {
         &self.findings
     }
 
-    /// Sets when the first fault took effect, since the history does not show every kind of fault. No finding is
-    /// classified by it.
+    /// Sets when the first fault took effect, since the history does not show every kind of fault. This time has no
+    /// effect on whether a finding is allowed.
     pub fn with_first_fault(mut self, time: Option<history::SimTime>) -> Checks {
         self.observations.first_fault = time;
         self
@@ -366,8 +366,8 @@ impl Checks {
         programs::pipelines::check(&observed, &mut Reporter(ctx), end)
     }
 
-    /// Stops waiting for programs that have definitely lost a record and then gone silent. Checks once per period of
-    /// silence.
+    /// Lets the trial end early if programs have definitely lost a record and have since stopped making progress.
+    /// Checks once per period without progress.
     fn check_for_certain_loss(&mut self, now: At) {
         let external = &self.model.external;
         if external.healed.is_none() || external.pipelines.is_empty() || self.model.contract.allows_missing_outputs {

@@ -32,8 +32,8 @@ pub enum RuleKind {
 pub enum EvidenceLevel {
     /// Requests and responses.
     Requests,
-    /// The events that brokers and controllers trace, their disks, and the sends and transactions that requests imply.
-    /// No more is available for an external client.
+    /// Also the events and disks of brokers and controllers, and the sends and transactions that requests imply. This
+    /// is the highest level available with real clients.
     Brokers,
     /// The internal state of simulated clients and programs.
     Clients,

@@ -262,7 +262,8 @@ impl Checks {
                 self.counter.topics.writes.send_failed(model, unknown.uid);
                 model.sends.unknown(at, unknown);
             }
-            // Deliveries seen on the wire are already in the model, and do not show what a poll returned.
+            // With `is_from_wire`, the model already has these records from the fetch, and what a poll returned is
+            // unknown.
             What::Polled(_) if model.contract.is_from_wire => {}
             What::Polled(records) => {
                 self.counter.readers.polled(model, at, node, records);

@@ -96,7 +96,7 @@ hooks! {
     fn finish(model: &Model, end: &Finish<'_>);
     /// A node was woken `wakes` times within a second without doing anything.
     fn spins(model: &Model, wakes: u32);
-    /// A node mishandled a request of this client.
+    /// A node's response to this client was missing, out of order or otherwise wrong, as `how` says.
     fn neglected(model: &Model, client: NodeId, how: ResponseAnomaly);
     /// A node reported offsets as flushed that its disk has not synced.
     fn not_durable(model: &Model, partition: TopicPartition, offsets: &Range<Offset>);
@@ -147,7 +147,7 @@ hooks! {
     fn metadata_applied(model: &Model, event: &MetadataApplied);
     fn metadata_diverged(quorum: &Quorum, offset: Offset);
 
-    // The model does not reflect these events yet.
+    // In the group hooks below, the model does not reflect the event yet.
     /// A coordinator accepted the offset of one partition, outside of a transaction.
     fn offset_committed(model: &Model, group: &Group, commit: &Commit, event: &OffsetCommitted);
     /// A coordinator or a member traced a group event other than a commit. `term` is `None` unless the node coordinates
@@ -181,8 +181,8 @@ hooks! {
     /// still have been in flight.
     fn sends_located(model: &Model, is_drained: bool);
 
-    // In these hooks, the context's node is the connection's client. Produce and Fetch traffic may be seen ahead of
-    // earlier events.
+    // In these hooks, the context's node is the connection's client. Produce and Fetch traffic may reach them out of
+    // order, before events that happened earlier.
     fn connecting(model: &Model, connection: &Connection);
     fn request_sent(model: &Model, connection: &Connection, request: &Request);
     fn request_read(model: &Model, exchange: &Exchange);

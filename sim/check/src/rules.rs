@@ -56,7 +56,8 @@ macro_rules! rules {
         macro_rules! each_rule {
             ($ctx:ident, $rules:ident.$hook:ident $args:tt) => {
                 $(
-                    // This store is unconditional, so that the compiler drops it for a rule without the hook.
+                    // Assigned outside the `if`, so that the compiler can remove all of this for a rule without the
+                    // hook.
                     $ctx.reporter =
                         &RuleInfo { name: stringify!($name), kind: RuleKind::$kind, evidence: <$rule>::EVIDENCE };
                     if let Some(rule) = &mut $rules.$name {

@@ -89,7 +89,7 @@ impl Classification {
         count: Count,
         describe: impl FnOnce(&Worded) -> Description<'a>,
     ) {
-        // The same damage is cited for every check, but its clause excuses only the checks that it lists.
+        // Data loss is offered as an excuse for every check, but a clause may excuse only the checks that it lists.
         if matches!(self, Classification::Allowed(clause, _) if !clause.excuses().contains(&check)) {
             return Classification::Violation.report(findings, policy, (rule, check), at, count, describe);
         }

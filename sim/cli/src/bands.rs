@@ -1,4 +1,4 @@
-//! Stores the curves of a run's seeds, and plots their median and band.
+//! Stores the metric curves of a run's seeds, and plots their median with a band that shows the spread across seeds.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -128,7 +128,7 @@ pub fn capacity(args: &CapacityArgs, host: &Host) -> Exit {
 /// One design for each value of `--vary`, as if the scenario file had that value.
 fn designs(args: &CapacityArgs, scenario: &Scenario) -> Result<Vec<Design>, String> {
     let mut scenario = sustained(scenario, args.duration);
-    // Drop the measures that demonstrate an anomaly: they say nothing about capacity.
+    // Keep only measures with an upper bound. The others demonstrate an anomaly, and say nothing about capacity.
     scenario.measures.retain(|measure| measure.below.is_some());
     let is_silent = offered(&scenario, Duration::ZERO, scenario.duration) <= 0.0;
     if is_silent {

@@ -47,8 +47,10 @@ fn run(args: &DrillArgs, host: &Host, printer: &mut Printer) -> Result<Exit, Pla
         None => variable_seed(host.seed_variable.as_deref())?,
         given => given,
     };
-    let mut options = Options::default();
-    options.seed = seed.map_or(scenario.seeds.start, |seed| seed.0);
+    let mut options = Options {
+        seed: seed.map_or(scenario.seeds.start, |seed| seed.0),
+        ..Options::default()
+    };
     options.only.clone_from(&args.only);
     options.skip.clone_from(&args.skip);
     options.every_broker = args.every_broker;

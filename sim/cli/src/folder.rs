@@ -118,7 +118,7 @@ pub fn check(folder: &Path) -> Result<(), FolderError> {
     if is_run(folder) && is_drill(folder) {
         return Err(FolderError::Mixed(folder.to_owned(), "drill"));
     }
-    // A hunt's corpus survives when a run overwrites the summary. Only a run's summary has seed ranges.
+    // A hunt's corpus stays when a run overwrites the hunt's summary. Seed ranges show that the summary is a run's.
     let has_seeds = |summary: RunSummary| summary.scenarios.iter().any(|scenario| !scenario.seeds.is_empty());
     if folder.join(corpus::FILE).is_file() && RunSummary::load(folder).is_ok_and(has_seeds) {
         return Err(FolderError::Mixed(folder.to_owned(), "hunt"));

@@ -36,8 +36,10 @@ pub fn mutate(args: &MutateArgs, host: &Host) -> Exit {
 fn run(args: &MutateArgs, host: &Host, printer: &mut Printer) -> Result<Exit, PlanError> {
     let selected = plan::selected(plan::load_all(&args.paths, &Overrides::default())?, &args.filters)?;
     let (skipped, suite): (Vec<_>, Vec<_>) = selected.into_iter().partition(|file| plan::needs_exec(&file.scenario));
-    let mut options = Options::default();
-    options.seeds = args.seeds.as_ref().map(|seeds| seeds.0.clone());
+    let mut options = Options {
+        seeds: args.seeds.as_ref().map(|seeds| seeds.0.clone()),
+        ..Options::default()
+    };
     if let Some(seeds) = options.seeds.as_ref().filter(|seeds| seeds.is_empty()) {
         return Err(PlanError::NoSeeds(seeds.start));
     }

@@ -1,5 +1,5 @@
-//! Reruns a finding with the seeds that follow its own. Once the trial differs from the recorded one, a single schedule
-//! proves little.
+//! Reruns a finding with the seeds that follow its own. If its own seed no longer gives the recorded trial, as after a
+//! code change, a pass with that one seed proves little.
 
 use core::fmt;
 use core::ops::ControlFlow;
@@ -13,7 +13,8 @@ use sim_scenario::scenario::Failure;
 use super::exit::Exit;
 use super::recorded::is_same_trial;
 
-/// Limits how many seeds are tried as replacements, because a fix may have removed the target of a fault for all seeds.
+/// The most seeds tried for each one requested. Without a limit, a fix that removes a fault's target would make every
+/// seed test nothing, and be replaced forever.
 const ATTEMPTS_PER_SEED: u64 = 4;
 
 /// The seeds that were tried, grouped by result.

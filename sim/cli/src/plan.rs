@@ -129,7 +129,6 @@ pub enum PlanError {
     /// A recorded trial cannot be replayed.
     #[error("failed to replay the recording: {}", reports::escape::printable(.0))]
     Recording(String),
-    /// A scenario cannot be used.
     #[error("{0}")]
     Scenario(#[from] ScenarioError),
     /// A file without any setting would pass without testing anything.
@@ -141,10 +140,8 @@ pub enum PlanError {
     /// The `--vary` flags do not form a valid grid.
     #[error("{0}")]
     Grid(#[from] GridError),
-    /// `TRIAL_SEED` is not a valid seed.
     #[error("TRIAL_SEED is `{0}`, but {1}")]
     SeedVariable(String, SeedError),
-    /// No seed was given where one is needed.
     #[error("no seed was given")]
     NoSeed,
     /// The range of seeds is empty, as in `A..A`.
@@ -301,7 +298,7 @@ pub fn plan_programs(
         seeds = (Mode::One, None);
     }
     Ok(RunPlan {
-        // The executor reruns failures itself.
+        // No separate determinism check is needed, because the executor of real programs reruns failures itself.
         verify_every: 0,
         ..run_plan(args, selected, seeds)
     })

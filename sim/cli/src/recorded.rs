@@ -10,8 +10,8 @@ use sim_scenario::scenario::Failure;
 use super::exit::Exit;
 use super::nearby::Nearby;
 
-/// The number of passing seeds needed to report a probable fix. With fewer, the failure may just have moved to another
-/// schedule.
+/// The number of passing seeds needed to report a probable fix. With fewer, the change may only have altered the
+/// timing, so that other seeds now hit the failure.
 const PASSES_FOR_A_FIX: usize = 4;
 
 pub fn is_same_trial(failure: &Failure, outcome: &Outcome) -> bool {

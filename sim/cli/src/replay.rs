@@ -197,7 +197,7 @@ impl Replay<'_> {
         let stored = self.stored(printer);
         let requested = self.args.digest.map(|digest| format!("{digest:016x}"));
         let expected = requested.as_ref().or(stored.as_ref().map(|stored| &stored.digest));
-        // A recording has been compared already.
+        // A recording needs no expected digest here, because its digest was already compared.
         let is_same_trial = expected.map_or(self.recording.is_some(), |digest| *digest == line.digest);
         // Requirements are no part of the digest, so `--set` can make the same trial fail for another reason.
         let signature = &outcome.judgement.signature;
@@ -300,7 +300,7 @@ impl Replay<'_> {
         Ok(self.watched(scenario, trace, printer, work))
     }
 
-    /// Prints the journey of records. It comes from a separate run of the same trial.
+    /// Prints what happened to the selected records (`--follow`). This needs a separate run of the same trial.
     fn print_journey(
         &self,
         scenario: &Scenario,

@@ -12,7 +12,6 @@ use core::str::FromStr;
 pub struct Shard {
     /// The zero-based index of this shard.
     index: u64,
-    /// The total number of shards.
     count: u64,
 }
 

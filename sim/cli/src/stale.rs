@@ -123,7 +123,7 @@ impl Destinations {
             .or_else(|_| command.try_get_matches_from_mut(without_command))
             .or_else(|error| match error.kind() {
                 // Only these errors are safe to ignore. After any other, the rest of the line is unparsed, and may name
-                // the folder as the baseline.
+                // the output folder as the baseline, which clearing it would destroy.
                 ErrorKind::MissingRequiredArgument | ErrorKind::ArgumentConflict => {
                     lenient.ignore_errors(true).try_get_matches_from(arguments)
                 }

@@ -30,7 +30,6 @@ pub struct TrialLine {
     pub evidence: String,
     /// The rolling hash of all delivered events, 16 hex digits.
     pub digest: String,
-    /// Simulated seconds.
     pub sim_seconds: f64,
     /// The wall-clock duration of the trial.
     pub wall_seconds: f64,

@@ -2,7 +2,6 @@
 
 use core::str::FromStr;
 
-/// The varied property and its values.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Vary {
     pub what: Varied,

@@ -198,8 +198,8 @@ impl Running {
     }
 }
 
-/// The wall time that a trial still needs, if it ran `percent` of its duration in `seconds`. A trial's start is slow and
-/// says little about the rest.
+/// The wall time that a trial still needs, if it ran `percent` of its duration in `seconds`. `None` at first, because a
+/// trial's start is slow and says little about the rest.
 fn time_left(percent: f64, seconds: f64) -> Option<String> {
     if seconds < 5.0 || percent <= 0.0 {
         return None;

@@ -25,7 +25,7 @@ pub(super) fn conceal(programs: &[ProgramGroup]) -> (Vec<ProgramGroup>, Vec<Stri
     for (name, value) in found.0 {
         let is_public = detect::is_ordinary_word(&value) || imported.iter().any(|text| text.contains(&value));
         if !is_public && !value.starts_with(['$', '`']) {
-            // Without the prefix, an entry of `env` with the same name would supply the value.
+            // Add a prefix, or the placeholder could resolve to the program's own `env` entry of the same name.
             secrets.add(&format!("COMMAND_{name}"), &value);
         }
     }

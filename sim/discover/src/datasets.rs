@@ -81,7 +81,7 @@ fn tables(run: &Run, server: &str, kind: DatabaseKind, listing: &str) -> Vec<Dat
     for columns in contents::locations(listing).chunk_by(|one, other| one.table == other.table) {
         let mut writes = writes::of_table(kind, &columns[0].table, &load_requests);
         let may_upsert = kind == DatabaseKind::Mongodb && !writes.updaters.is_empty();
-        // The capture is empty in real time, where the writers are unknown.
+        // Real time captures no database traffic, so there the lack of an inserter does not prove preloading.
         let is_preloaded = !capture.is_empty() && writes.inserters.is_empty() && !may_upsert;
         // A statement may have been prepared before the load began, so fall back to the whole capture.
         let earlier = writes::of_table(kind, &columns[0].table, &requests);

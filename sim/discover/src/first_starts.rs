@@ -1,5 +1,5 @@
-//! Lets a repeated `init` reuse the programs' first starts that the previous one cached, although its `wall_clock` is
-//! later.
+//! Lets a repeated `init` reuse the data that the previous one cached after each server's first start, although the new
+//! draft's `wall_clock` is later.
 
 use std::fs;
 use std::path::Path;

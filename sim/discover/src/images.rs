@@ -71,7 +71,7 @@ fn unpack(program: &mut Program) -> io::Result<()> {
 fn keep_literal(group: &mut ProgramGroup, entrypoint: &[String], env: &[(String, String)]) {
     let is_in_image = |name: &str| env.iter().any(|(other, _)| other == name);
     for (_, value) in &mut group.env {
-        // Only names that the image alone defines are left: the others were escaped when the variable was copied.
+        // Escape the names that only the image defines. `Environment::copy` has already escaped all other set names.
         *value = escape(value, |name| {
             is_in_image(name) && !is_always_set(name) && std::env::var_os(name).is_none()
         });

@@ -24,7 +24,7 @@ pub(super) struct Knowledge {
     /// The latest analysis that agrees with the draft's pipelines.
     pub basis: Rc<Analysis>,
     pub topics: TopicUse,
-    /// The state to revert to if making other values unique reveals no more hops.
+    /// The state to revert to if giving other fields of the inputs unique values reveals no more hops.
     pub fallback: Option<Box<Knowledge>>,
     pub tried: Tried,
 }
@@ -33,9 +33,9 @@ pub(super) struct Knowledge {
 #[derive(Clone, Default)]
 pub(super) struct Tried {
     pub brokers: BTreeSet<(String, u16)>,
-    /// Whether a probe ran and found that none of Trial's changes to the sample caused the rejection.
+    /// Whether `Experiment::Probe` found that none of Trial's changes made the API reject the sample request.
     pub probe: bool,
-    /// Whether making other values unique was tried without success.
+    /// Whether giving other fields of the inputs unique values was tried without success.
     pub variations: bool,
     pub overload: bool,
     pub wait: bool,
@@ -156,7 +156,7 @@ fn learn_inputs(draft: &mut Draft, run: &Run, analysis: &Analysis) {
         return;
     }
     if draft.load.is_some() && draft.rate.is_none() && !analysis.flow.hops.is_empty() {
-        // An auto-commit comes up to 5 s late, so only a clear backlog counts.
+        // An auto-commit up to 5 s late understates the throughput, so trust only a figure below half the load's rate.
         let mut throughput = rate::request_throughput(run).filter(|throughput| throughput * 2.0 < load::RATE);
         if analysis.is_partial() {
             throughput = throughput.or_else(|| rate::relay_throughput(run));

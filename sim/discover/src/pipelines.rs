@@ -98,8 +98,8 @@ fn pipeline(datasets: &[Dataset], hop: &Hop, run: &Run, load: Option<&mut Load>)
     } else {
         let (sink, output_match) = sink(datasets, hop)?;
         pipeline.sink = Some(sink);
-        // Without an `output_match`, the sink's only column would be searched for the id like the input, instead of
-        // being compared exactly.
+        // If the input is searched for the id, the sink would be too by default. Set `output_match`, so that the sink's
+        // only column is compared exactly.
         pipeline.output_match = output_match.or((!hop.from.id.is_exact).then_some(Match::Value));
     }
     if let (Kind::Load, Some(load)) = (&from.kind, load) {
@@ -109,7 +109,7 @@ fn pipeline(datasets: &[Dataset], hop: &Hop, run: &Run, load: Option<&mut Load>)
         pipeline.input.clone_from(&from.name);
         pipeline.matches = match_of(&hop.from.id);
         pipeline.group = group(from, hop, run);
-        // After the first hop, the upstream program may write a record twice.
+        // Merge inputs with the same id after the first hop, since the upstream program may write a record twice.
         pipeline.merges = (!hop.is_first).then_some(true);
     }
     pipeline

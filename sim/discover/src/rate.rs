@@ -13,8 +13,7 @@ const RATES: [f64; 7] = [DEFAULT_RATE, 5.0, 2.0, 1.0, 0.5, 0.2, 0.1];
 /// after the load ends does not make a fast service look slow.
 pub(super) const OVERLOAD: f64 = 40.0;
 
-/// Whether Trial sends records, and some consumer took longer over the last one than twice the default rate would
-/// allow.
+/// Whether Trial sends records, and some consumer needed over half the default send interval to finish the last one.
 pub(super) fn may_be_slow(draft: &Draft, run: &Run) -> bool {
     let sends = draft
         .inputs

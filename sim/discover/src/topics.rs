@@ -19,8 +19,8 @@ pub(super) struct TopicUse {
 }
 
 impl TopicUse {
-    /// Declares the topics that `clients` need. With `needs_records`, also makes the topics that they only read inputs
-    /// of the draft.
+    /// Declares the topics that `clients` need. With `needs_records`, topics that they read but never write become
+    /// inputs of the draft.
     pub fn learn(&mut self, clients: &[&Client], needs_records: bool, draft: &mut Draft) {
         let declared = draft.topics.clone();
         for client in clients {
@@ -86,7 +86,7 @@ pub(super) fn internal(client: &Client) -> BTreeSet<String> {
 }
 
 /// Picks the input topics among those that are `read`. Without failures, a retry or dead-letter topic is as empty as an
-/// unfed input, so they are told apart by name, unless no topic would be left.
+/// input that nobody writes to, so exclude such topics by name, unless that would exclude every topic.
 fn inputs(read: &BTreeSet<String>, known: &BTreeSet<String>) -> BTreeSet<String> {
     let is_primary = |topic: &&String| {
         let is_derived = read.iter().any(|other| other != *topic && topic.contains(other));

@@ -77,8 +77,8 @@ pub(crate) fn lost(scenario: &Scenario, row: &Row) -> u64 {
     cells.map(|cell| cell.figures.lost.records).sum()
 }
 
-/// An unchecked requirement, if the user's `file` has unknown producers and the row's reruns with weaker defaults may
-/// have lost records.
+/// An unchecked requirement, if the user's `file` has producers of an unknown library, and a rerun of the row with
+/// another library's defaults lost records or had no verdict.
 pub(crate) fn doubt(file: &Scenario, row: &Row) -> Option<Requirement> {
     let may_lose = row.weaker_defaults.iter().any(|rerun| rerun.lost != Some(0));
     let losses = losses(row).filter(|_| may_lose && file.producers.iter().any(is_unknown))?;

@@ -77,7 +77,7 @@ impl Attempt {
             is_selected,
         );
         let mut cured = reduced(&batch.cured, planned, &selection);
-        // A disk's scale model has different topics and times from the cluster, so cures cannot be applied live there.
+        // `disk-fills` runs a scale model with its own topics and times, so a cure cannot be applied during that trial.
         let is_live = planned.failure.kind != Kind::DiskFills;
         if is_live {
             live::postpone_failure(&mut cured, batch.restarts);

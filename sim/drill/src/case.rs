@@ -22,7 +22,7 @@ use crate::load;
 use crate::results::Load;
 use crate::timing::{OUTLAST, Timeouts, has_short_retention, usual_delay};
 
-/// The time for groups to form and commit a priming burst of records, excluding `group.initial.rebalance.delay.ms`.
+/// The time for groups to form and commit the burst of `load::prime`, excluding `group.initial.rebalance.delay.ms`.
 const START_UP: Duration = Duration::from_secs(18);
 /// Normal lag and latency are measured for this long before the failure.
 const CALM: Duration = Duration::from_secs(10);
@@ -175,7 +175,7 @@ impl Case {
         match kind {
             Kind::HotKey => load::add_hot_key(&mut scenario, base.warm_up),
             Kind::DoubleLoad => load::double(&mut scenario, base.warm_up),
-            // Enforce a minimum processing time, since an instant handler would never have a record in progress.
+            // Enforce a minimum processing time, or the crash could never hit while a record is being processed.
             Kind::ConsumerCrash => {
                 for workers in scenario
                     .workers

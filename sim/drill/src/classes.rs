@@ -104,8 +104,8 @@ impl Selection {
 
     /// Lets each sampled group take its result from any running group of its `wider` class, which ignores coordinators.
     ///
-    /// Whether a member keeps using a deposed leader depends on which broker it happens to ask for metadata. Its
-    /// coordinator only changes the odds.
+    /// This is sound because a member keeps using a deposed leader depending on which broker it happens to ask for
+    /// metadata. Which broker is its coordinator only changes the odds.
     fn add_peers(&mut self, wider: &Classes) {
         for (subject, peers) in self.peers.iter_mut().chain(&mut self.inferred) {
             if matches!(subject, Subject::Group(_)) {
@@ -143,8 +143,8 @@ impl Selection {
         reduced
     }
 
-    /// Gives each subject that did not run the worst result of its class. A subject that did run gets it too, if it
-    /// only escaped a peer's loss or outage by chance.
+    /// Gives each subject that did not run the worst result of its class. A subject that did run gets that result too
+    /// if it is a loss or an outage, since the subject only escaped it by chance.
     pub fn infer(&self, row: &mut Row) {
         let ran = BTreeMap::from_iter(row.cells.iter().map(|cell| (&cell.subject, cell)));
         let mut inferred = Vec::new();

@@ -1,7 +1,7 @@
 //! Adds clients that exercise the weak partitions of internal topics, if no client of the scenario uses those.
 //!
-//! The partition of a group or a transactional id depends on its name. A cluster must not pass just because of the
-//! names that an import happened to see or made up.
+//! The partition of a group or a transactional id depends on its name. A cluster must not pass just because the names
+//! that an import saw or made up all map to well-replicated partitions.
 
 use broker_core::config::{ProducerConfig, TopicConfig};
 use sim_scenario::scenario::{Scenario, Topic, WorkerGroup};

@@ -47,8 +47,9 @@ pub(crate) fn extend(scenario: &Scenario, mut cure: Cure) -> Cure {
                 true
             }
             Operation::AlterTopic { settings, .. } => {
-                // A reassignment first lowers a `min.insync.replicas` that exceeds the replica count. It does so on the
-                // topic, which must then be set again.
+                // Before a reassignment, the runbook lowers a `min.insync.replicas` that exceeds the replica count.
+                // That topic override would hide a new default, so the step that sets the topic's value is still
+                // needed.
                 let mut is_needed = moves && partitions.min_isr > partitions.factor;
                 for Setting { name, to, .. } in settings {
                     let inheritance = inheritance(scenario, topic, name);

@@ -250,7 +250,8 @@ impl Forecast {
         })
     }
 
-    /// The seconds until the known rates fill a disk, if they ever do. Its current usage is attributed to those rates.
+    /// The seconds until the known rates fill a disk, if they ever do. Assumes that those rates wrote what it holds
+    /// now.
     pub fn time_to_fill(&self, disk: &Disk) -> Option<f64> {
         let stored_after = |seconds: f64| self.sum(disk, |logs| logs.peak().min(logs.rate * seconds));
         let time_for = |bytes: f64| greatest(CENTURY, |seconds| stored_after(seconds) <= bytes);

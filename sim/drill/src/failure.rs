@@ -9,7 +9,7 @@ use crate::kind::Kind;
 use crate::layout::{Domain, busiest, closest_pair, cover, has_quorum, is_ephemeral};
 use crate::load::FEW_RETRIES;
 
-/// The number of brokers in a rolling restart. More show nothing new, unless they have other roles.
+/// The minimum number of brokers in a rolling restart. Further brokers are added only if they have other roles.
 pub(crate) const RESTARTED: usize = 3;
 
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -28,8 +28,8 @@ use crate::layout::{Domain, has_quorum, is_ephemeral};
 use crate::load::busy_readers;
 use crate::timing::{OUTLAST, Timeouts};
 
-/// How long before a crash the broker stops replicating. In a real crash this window is about a millisecond, but then
-/// no single moment would hit it for all partitions.
+/// How long before a crash the broker stops replicating. In a real crash this window is about a millisecond, too short
+/// for one crash to catch unreplicated records in every partition.
 pub(crate) const UNREPLICATED: Duration = Duration::from_millis(200);
 /// How long a short interruption lasts.
 const BRIEF: Duration = Duration::from_secs(5);
@@ -262,8 +262,8 @@ impl Script {
     /// Keeps a worker busy with slow records, and kills it as soon as a background commit has succeeded.
     fn kill_in_progress(&mut self, start: Duration, length: Duration, workers: &WorkerGroup, member: String) {
         let client = Target::Client(member.clone());
-        // Slow enough to be in progress at a commit, yet fast enough that each interval has a new offset and the member
-        // stays in its group.
+        // Make each record slow enough to be in progress at a commit, yet fast enough that each commit interval has a
+        // new offset and the member polls within `max.poll.interval.ms`.
         let config = &workers.consumer;
         let slow = Duration::from_millis((config.auto_commit_interval_ms / 3 * 2).min(config.max_poll_interval_ms / 2));
         let factor = slow.min(SLOWEST_RECORD).div_duration_f64(workers.processing).floor();

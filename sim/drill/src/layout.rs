@@ -268,8 +268,8 @@ fn roles<'a>(scenario: &Scenario, used: &[(Replicated<'a>, Option<&'a str>)], do
         }
     }
     for (replicated, group) in used {
-        // Cover every partition of a weak share state topic: which ones are used is unpredictable, since their keys
-        // contain random topic ids.
+        // Cover every partition of a share state topic that cannot lose a replica. Which partitions are used is
+        // unpredictable, since the keys contain random topic ids.
         let is_unpredictable = replicated.topic == SHARE_STATE && !replicated.tolerates(1);
         for (index, replicas) in replicated.partitions.iter().enumerate() {
             let count = count_on(replicas, &domain.brokers);

@@ -134,8 +134,8 @@ pub(crate) fn add_producer<'a>(
 /// Makes the load light, but such that every leader and every member gets a record every few seconds.
 pub(crate) fn make_probing(scenario: &mut Scenario) {
     let share = affordable_share(scenario);
-    // A worker writes rarely, and not at all while its input is down, so add a producer with its settings to each of
-    // its outputs.
+    // A worker writes rarely, and not at all while its input is down. To test its producer settings anyway, add a
+    // producer with those settings to each of its output topics.
     for workers in scenario.workers.clone() {
         for topic in BTreeSet::from_iter(workers.outputs()) {
             let mut config = workers.producer.clone();
@@ -254,7 +254,7 @@ fn priming_burst(producers: &ProducerGroup, partitions: u32) -> f64 {
     (PRIMING * f64::from(partitions) * f64::from(producers.count) - sent).max(0.0)
 }
 
-/// The topic rate at which each group member gets [`PART_RATE`], as does each set of partitions that fail together.
+/// The topic rate at which each group member, and each set of partitions that fail together, gets [`PART_RATE`].
 fn min_rate(scenario: &Scenario, topic: &Topic) -> f64 {
     let mut alike: BTreeMap<_, u32> = BTreeMap::new();
     for replicas in &topic.replicas {
@@ -371,8 +371,8 @@ fn fillable_batch(config: &ProducerConfig) -> Option<u64> {
         .filter(|records| *records <= LARGEST_BATCH)
 }
 
-/// Shortens the linger time of producers that a failure can harm, and whose batches no burst can fill. In reality, a
-/// lingering batch may be sent just as its leader fails.
+/// Shortens the linger time of producers that a failure can harm, and whose batches no burst can fill. Otherwise they
+/// would send nothing as the leader fails, although in reality a linger time may end just then.
 pub(crate) fn send_at_once(scenario: &mut Scenario) {
     for ProducerGroup { config, .. } in &mut scenario.producers {
         let is_at_risk = config.acks != AcksSetting::All || gives_up_early(config);

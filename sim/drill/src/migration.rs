@@ -10,7 +10,7 @@ pub(crate) fn migrate(results: &mut Results) {
     }
     for row in &mut results.rows {
         for cell in &mut row.cells {
-            // Before cells had suspects, all cells of a row were part of its rerun.
+            // In files without suspects, a row's rerun covered all its cells, so no `cured` means that cures failed.
             cell.is_uncured |= cell.suspects.is_empty() && cell.cured.is_none() && row.cured_folder.is_some();
             for cause in cell.causes.iter().filter(|cause| cause.of.is_none()) {
                 cell.suspects.entry(identity(cause).to_owned()).or_insert(grade(cause));

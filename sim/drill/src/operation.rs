@@ -154,7 +154,7 @@ impl Setting {
         }
     }
 
-    /// Whether the new value of `other` lies between this setting's current value and its new one.
+    /// Whether the new value of `requested` lies between this setting's current value and its new one.
     fn reaches(&self, requested: &Setting) -> bool {
         let amount = |text: &str| text.parse().ok().or_else(|| Some(duration(text).ok()?.as_millis()));
         let amounts = [&self.from, &requested.to, &self.to].map(|text| amount(text));

@@ -109,10 +109,12 @@ pub(crate) fn is_made_up(scenario: &Scenario, topic: &str) -> bool {
 
 /// Marks a topic as added by the drill, so that no operation refers to it.
 pub(crate) fn set_made_up(scenario: &mut Scenario, topic: &str) {
-    let mut origin = Origin::default();
-    origin.topic = Some(topic.to_owned());
-    origin.setting = Some("name".to_owned());
-    origin.how = Provenance::Assumed;
+    let origin = Origin {
+        topic: Some(topic.to_owned()),
+        setting: Some("name".to_owned()),
+        how: Provenance::Assumed,
+        ..Origin::default()
+    };
     scenario.described.origins.push(origin);
 }
 

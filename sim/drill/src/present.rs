@@ -16,8 +16,8 @@ use crate::placement::real_replicas;
 use crate::results::{Cell, Harm, Load, Present, Row, Strimzi, Subject, Throttle};
 use crate::{live, origins};
 
-/// How long before the end of its warm-up a trial removes the out-of-sync replicas. A fault ends a warm start, so
-/// groups must have formed by then.
+/// How long before the end of its warm-up a trial removes the out-of-sync replicas. The first fault makes `warm_start`
+/// stop waiting for consumers, so groups must have formed by then.
 const SHRINK_LEAD: Duration = Duration::from_secs(8);
 /// A sentence lists at most this many partitions or topics.
 const MAX_LISTED: usize = 8;

@@ -190,8 +190,8 @@ pub(crate) fn proofs<'a, R>(cells: impl Iterator<Item = (R, &'a Cell)>, weakness
             proofs[index] = (row, cell);
         }
     }
-    // Prefer cells that have the weakness themselves. One that only borrowed the cure says little about its
-    // prerequisites.
+    // Prefer cells that have the weakness themselves. A cell that only needed it cured in another subject says little
+    // about the cure's prerequisites.
     let has_weakness = |cell: &Cell| {
         cell.causes
             .iter()

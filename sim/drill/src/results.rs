@@ -323,8 +323,8 @@ pub struct Cause {
     /// Advice for when no setting is a cure. No rerun has verified it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub advice: Option<String>,
-    /// Set if the weakness belongs to another topic or group, which this cell's cures harmed until its weakness was
-    /// cured too.
+    /// The other topic or group that has the weakness, if any. This cell's cures harmed that subject, so its weakness
+    /// had to be cured too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub of: Option<Subject>,
     /// The source of the imported value, such as a line of a Compose file.
@@ -378,7 +378,7 @@ impl Results {
             self.requirements.set(failure.clone());
         }
         if let Some(demands) = &self.demands {
-            // Leave out the acceptance of the baseline comparison, which also depends on the baseline.
+            // Do not accept the baseline requirement here: `compare` decides that, since it needs the baseline.
             let mut accepted = demands.accepted.clone();
             accepted.remove(&requirements::Kind::Baseline.to_string());
             self.requirements.accept(&accepted);

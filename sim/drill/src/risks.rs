@@ -9,8 +9,8 @@ use crate::disks::Forecast;
 use crate::present::abridged;
 use crate::{defaults, origins};
 
-/// One sentence for each risk. Cluster defaults are only checked in an imported file, recognized by its assumptions,
-/// since otherwise they say nothing about a real cluster.
+/// One sentence for each risk. Cluster defaults are checked only in an imported file (one with `assumed` entries),
+/// since the defaults of a hand-written file say nothing about a real cluster.
 pub(crate) fn of(file: &Scenario) -> Vec<String> {
     let mut risks = Vec::new();
     if !file.assumed.is_empty() {

@@ -33,7 +33,6 @@ pub struct FileChange {
     pub kind: ChangeKind,
 }
 
-/// The kinds of [`FileChange`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum ChangeKind {
     /// Writes `length` bytes at `offset`.
@@ -78,7 +77,8 @@ impl Undone {
     }
 }
 
-/// Only the variant is hashed into a trial's digest, because tools such as `cp` visit files in inode order.
+/// Only the variant is hashed into a trial's digest. Paths would make it vary between runs, because tools such as `cp`
+/// visit files in inode order.
 impl Hash for DiskEvent {
     fn hash<H: Hasher>(&self, state: &mut H) {
         core::mem::discriminant(self).hash(state);

@@ -2,7 +2,8 @@
 
 use broker_core::packed_vec::{PackedVec, Row};
 
-/// A [`PackedVec`] with gaps. The items that [`SparseVec::retain_below`] has not reached are accessed in constant time.
+/// A [`PackedVec`] with gaps. Items above the highest `end` given to [`SparseVec::retain_below`] are accessed in
+/// constant time.
 #[derive(Clone, Debug)]
 pub struct SparseVec<T> {
     /// The items below `tail_start`, sorted by index.

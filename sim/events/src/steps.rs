@@ -125,7 +125,7 @@ impl Steps {
         }
     }
 
-    /// Combines any number of levels. Halving the list keeps that fast for hundreds of partitions.
+    /// Combines any number of levels. It recurses on halves of the list, to stay fast for hundreds of partitions.
     pub fn reduce(parts: &[&Steps], function: fn(i64, i64) -> i64) -> Steps {
         match parts {
             [] => Steps::default(),
@@ -218,7 +218,7 @@ impl Iterator for Cursor<'_> {
     }
 }
 
-/// Time 0 belongs to the first millisecond, so that every total is 0 when the trial starts.
+/// Rounds up to a whole millisecond. Time 0 becomes 1 ms, so that every total is 0 when the trial starts.
 #[inline]
 pub fn end_of_millisecond(time: SimTime) -> SimTime {
     SimTime(time.0.max(1).next_multiple_of(MILLISECOND))

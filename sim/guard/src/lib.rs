@@ -19,7 +19,7 @@ mod linux;
 pub const IS_SUPPORTED: bool = cfg!(target_os = "linux");
 
 thread_local! {
-    // This flag is read by functions that may run after the thread's other thread-locals have been destroyed.
+    // `IS_ON` has no destructor, so the replaced C functions can read it even while its thread is exiting.
     static IS_ON: Cell<bool> = const { Cell::new(false) };
     static READABLE: RefCell<Vec<PathBuf>> = const { RefCell::new(Vec::new()) };
     static REFUSAL: RefCell<Option<Refusal>> = const { RefCell::new(None) };

@@ -23,7 +23,6 @@ use crate::derived::blame::rarity;
 
 /// The name of the file in a hunt's folder.
 pub const FILE: &str = "hunt.json";
-/// The version of the file format.
 const FORMAT: u32 = 1;
 
 /// The coverage, cases and findings of a hunt.
@@ -123,7 +122,6 @@ struct Versioned<'a> {
     corpus: &'a Corpus,
 }
 
-/// Why a corpus cannot be read or written.
 #[derive(Debug, thiserror::Error)]
 pub enum CorpusError {
     #[error("failed to access {}: {}", .0.display(), .1)]
@@ -230,7 +228,7 @@ impl ScenarioState {
             let about = &occurrence.about;
             let key = about.identity.to_string();
             self.count(about);
-            // Later hunts will not try this fault again, so save the trial in case the finding stops being accepted.
+            // Save an accepted finding's trial in case the user stops accepting it: later hunts skip tried faults.
             if about.known.is_some()
                 && self
                     .earlier
@@ -246,15 +244,16 @@ impl ScenarioState {
 
     /// Counts a trial that had this finding.
     pub fn count(&mut self, about: &IdentifiedFinding) {
-        let mut row = FindingRow::default();
-        row.finding = about.clone();
-        row.status = if about.known.is_some() {
-            Status::Known
-        } else {
-            Status::New
+        let row = FindingRow {
+            finding: about.clone(),
+            status: if about.known.is_some() {
+                Status::Known
+            } else {
+                Status::New
+            },
+            trials: 1,
+            rarity: rarity(about.fault.as_deref()),
         };
-        row.trials = 1;
-        row.rarity = rarity(about.fault.as_deref());
         row.add_to(&mut self.seen);
     }
 

@@ -44,7 +44,7 @@ const MUTATED_SHARE: f64 = 0.5;
 const DISCOUNT: u64 = 4;
 /// The fixed cost of starting a trial, in events.
 const START_COST: u64 = 1_000;
-/// The number of moments sampled for each mutation. The one with the rarest order is chosen.
+/// How many candidate moments (`coverage::Moment`) each mutation samples. It aims at the one with the rarest order.
 const TOURNAMENT_SIZE: usize = 6;
 /// How many recently drawn faults of a scenario are kept for mutations to insert.
 const MAX_DONORS: usize = 256;
@@ -54,7 +54,6 @@ const DERIVED_ROUND: u64 = 256;
 /// The upper bound for drawn seeds, which keeps them short enough to type.
 const SEED_LIMIT: u64 = 1_000_000_000;
 
-/// How a hunt searches.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
     /// The seed for all draws and mutations.
@@ -209,7 +208,7 @@ impl<'a> Hunt<'a> {
         Random::new(self.options.seed, &format!("hunt {shard} {stream}"))
     }
 
-    /// Returns a mutated case with its seed and envelope, or `None` if this trial should be drawn instead.
+    /// Returns a mutated case with its seed and fault limits, or `None` if this trial should use a new seed instead.
     fn mutate(&self, source: &Source<'_>, random: &mut Random) -> Option<(Scenario, u64, Envelope)> {
         let cases = &self.corpus.scenarios[&source.scenario.name].cases;
         if !(self.options.is_guided && random.chance(MUTATED_SHARE)) {
@@ -282,7 +281,7 @@ impl<'a> Hunt<'a> {
 }
 
 /// The keys under which a hunt files a trial's failures: the identities of its unaccepted findings, or else its
-/// signature. The first key belongs to the verdict.
+/// signature. The first key is that of the failure that decided the verdict.
 pub fn keys(outcome: &Outcome) -> Vec<String> {
     let identities = &outcome.identities;
     let Some(headline) = identities.headline() else {

@@ -20,7 +20,6 @@ use super::envelope::{Envelope, length};
 /// The number of tries to produce a valid mutation.
 const ATTEMPTS: usize = 8;
 
-/// The inputs for mutating a case.
 pub struct Mutation<'a> {
     /// The scenario that the case was drawn from.
     pub source: &'a Scenario,

@@ -56,7 +56,7 @@ impl SearchState {
         let schedule = self.schedule.expect("the search was resumed");
         let (shard, shards) = schedule.shard;
         let round = schedule.done + ahead;
-        // Listed and drawn trials alternate, so rotate the shards to give each its share of both.
+        // Trials from the list of attempts alternate with random ones, so rotate the shards to give each both kinds.
         let number = round * shards + (shard + round) % shards;
         (number, schedule.first_stream + number)
     }

@@ -128,7 +128,7 @@ impl File {
                 continue;
             }
             if !kinds.iter().any(|kind| kind.has(name)) {
-                // Python's libraries write Java's names with underscores.
+                // An unknown name may be a Java setting spelled with underscores, as in Python's libraries.
                 if let Meaning::Unmodelled(Effect::None, reason) = interpret(kind, file.client, name, &property.value) {
                     file.ignore(name, reason);
                     follows_secret = reason == SECURITY;

@@ -1,5 +1,5 @@
-//! Selects the files of a folder that an import reads. Unrecognised files are skipped, which would be an error for a
-//! file that the user names.
+//! Selects the files of a folder that an import reads. An unrecognised file in a folder is skipped, whereas one that
+//! the user names is an error.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

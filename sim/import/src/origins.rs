@@ -1,6 +1,7 @@
 //! Records where the values of the brokers, topics and clients came from, as entries of `described.origins`.
 //!
-//! Each owner's first entry gives the origin of all its values that have no entry of their own.
+//! The first entry of each owner (the brokers, a topic or a client) gives the origin of all its values that have no
+//! entry of their own.
 
 use sim_scenario::scenario::described::{Origin, Provenance};
 use sim_scenario::toml_file::kafka_keys::Kind;
@@ -55,13 +56,14 @@ pub(crate) fn of_client(kind: Kind, name: &str, file: Option<&File>) -> Vec<Orig
 }
 
 fn owner(is_shown: bool) -> Origin {
-    let mut owner = Origin::default();
-    owner.how = if is_shown {
-        Provenance::Inherited
-    } else {
-        Provenance::Assumed
-    };
-    owner
+    Origin {
+        how: if is_shown {
+            Provenance::Inherited
+        } else {
+            Provenance::Assumed
+        },
+        ..Origin::default()
+    }
 }
 
 fn with_settings(owner: &Origin, settings: &[KeptSetting]) -> Vec<Origin> {

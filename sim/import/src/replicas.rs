@@ -9,8 +9,7 @@ use crate::message::Message;
 use crate::source::ConfiguredBy;
 use crate::variables;
 
-/// Warnings that blame the deployment and say how to fix it, unlike the scenario's notes, which say how to change the
-/// scenario.
+/// Warnings that say how to fix the deployment. The scenario's own lint notes only say how to change the scenario.
 pub(crate) fn warnings(scenario: &Scenario, files: &[File]) -> Vec<Message> {
     let Some(broker) = files.iter().find(|file| file.kind == Kind::Broker && is_broker(file)) else {
         return Vec::new();

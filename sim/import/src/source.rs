@@ -42,7 +42,6 @@ impl Source {
     }
 }
 
-/// How sources are read.
 #[derive(Clone, Copy)]
 pub struct Options<'a> {
     /// The library given with `--client`, used for clients that show no sign of another.
@@ -79,7 +78,6 @@ impl Options<'_> {
     }
 }
 
-/// The folder of a file.
 pub fn folder(path: &str) -> &Path {
     Path::new(path).parent().unwrap_or(Path::new(""))
 }

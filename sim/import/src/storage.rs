@@ -36,8 +36,10 @@ pub enum Medium {
 impl Storage {
     /// The broker's disk entry for `[described]`, or `None` if nothing is known.
     pub(crate) fn described(self, broker: u32) -> Option<DescribedDisk> {
-        let mut disk = DescribedDisk::default();
-        disk.size = self.size;
+        let mut disk = DescribedDisk {
+            size: self.size,
+            ..DescribedDisk::default()
+        };
         (disk.volumes, disk.smallest) = self.volumes.unzip();
         disk.used = self.used;
         disk.ephemeral = self.medium == Medium::Ephemeral;

@@ -119,7 +119,7 @@ impl Text {
                 self.producers(file.as_deref(), "producer", &topics, RATE);
                 continue;
             }
-            // With a shared producer, one stalled topic would hold up the others.
+            // Give each topic its own producer, since in a shared one a stalled topic would hold up the other topics.
             let rate = (TOTAL_RATE / topics.len()).clamp(1, TOPIC_RATE);
             for topic in &topics {
                 self.producers(None, &format!("{topic}-producer"), core::slice::from_ref(topic), rate);

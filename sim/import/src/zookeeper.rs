@@ -28,7 +28,7 @@ pub(crate) fn translate(found: &mut Found) {
     if !is_used {
         return;
     }
-    // A file without the setting may only supplement another file, so prefer any stated value to the default.
+    // A node's file may lack the timeout only because another file has it, so prefer any stated value to the default.
     let origin = "the default of ZooKeeper's session timeout".to_owned();
     let common = sessions.iter().flatten().next().cloned();
     let common = common.unwrap_or_else(|| Property::implied(origin, SESSION, DEFAULT_SESSION_MS));

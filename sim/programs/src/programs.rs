@@ -120,7 +120,8 @@ pub fn commands(
             };
             let mut command = of(name, &log, &group.command, watch);
             command.is_database = group.database.is_some();
-            // A snapshot would not help a database, which opens its files as soon as it starts.
+            // A snapshot is taken before a program first opens its state files. A database does so at once, so it gains
+            // nothing.
             command.wants_snapshot = !command.is_database;
             command.cores = group.cores.unwrap_or(1);
             command.env.clone_from(&group.env);

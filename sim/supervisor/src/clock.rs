@@ -14,10 +14,10 @@ pub(crate) const CLOCK_READ_COST: Nanos = MICROSECOND;
 pub(crate) const EVEN_READS: usize = 16;
 /// The costs of further clock reads, used cyclically.
 ///
-/// A calibration loop doubles its work until two reads are far enough apart: 1,001 ns for .NET. Work takes no virtual
-/// time, so with constant costs it would never end. The cycle's length is prime, so that each read in such a loop meets
-/// each cost. No cost is below [`CLOCK_READ_COST`], because other loops scale their work by the time that is still
-/// missing.
+/// Some runtimes calibrate themselves with a loop that doubles its work until the clock reads before and after it are
+/// far enough apart: 1,001 ns for .NET. Work takes no virtual time, so with constant costs the loop would never end.
+/// The cycle's length is prime, so that each read in such a loop eventually gets each cost. No cost is below
+/// [`CLOCK_READ_COST`], because other such loops scale their work up by how far the measured time falls short.
 pub(crate) const UNEVEN_READ_COSTS: [Nanos; 13] = [
     1_200, 1_200, 1_000, 1_000, 1_000, 1_000, 1_000, 10_100, 1_000, 1_000, 1_000, 1_000, 1_000,
 ];

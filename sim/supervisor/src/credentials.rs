@@ -1,6 +1,6 @@
 //! The user and group ids that a thread in a container appears to have. The rules are those of credentials(7).
 //!
-//! An unprivileged user namespace maps only one id, so the kernel's ids never change.
+//! An unprivileged user namespace maps only one id, so the thread's real ids cannot change, and changes are emulated.
 
 use rustix::io::{Errno, Result};
 

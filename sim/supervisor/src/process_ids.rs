@@ -4,9 +4,9 @@
 
 use std::collections::BTreeMap;
 
-/// The ids shown to programs start here, above any id that Linux assigns. A real id that a program has found in `/proc`
-/// or in its C library thus stays valid, and a shown id that reaches the kernel untranslated never names a process of
-/// the host.
+/// The ids shown to programs start here, above any id that Linux assigns, so shown and real ids never collide. A
+/// program can thus still use a real id that it found in `/proc` or in its C library, and a shown id that reaches the
+/// kernel untranslated never names a process of the host.
 ///
 /// This id itself stands for every process outside the trial.
 const OUTSIDE: i32 = 5_000_000;

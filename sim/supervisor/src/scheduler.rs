@@ -12,11 +12,11 @@ const SLACK: Nanos = 50 * MICROSECOND;
 const QUANTUM: Nanos = MILLISECOND;
 /// The shortest wait that counts as a rest, which resets a thread's used time and backoff.
 const MIN_REST: Nanos = 200 * MICROSECOND;
-/// A thread that has used its [`QUANTUM`] is delayed, twice as long each time, up to this limit. A polling loop would
-/// otherwise run no faster than real time.
+/// A thread that has used its [`QUANTUM`] is delayed, twice as long each time, up to this limit. Without the delays, a
+/// polling loop would keep virtual time from advancing faster than real time.
 const MAX_BACKOFF: Nanos = 10 * MILLISECOND;
-/// The approximate CPU time needed to detect a spinning thread. It is counted as time spun, which bounds the cost of an
-/// endless loop that signals keep interrupting.
+/// The approximate CPU time needed to detect a spinning thread. It is added to the thread's time spun, so that an
+/// endless loop soon reaches the busy limit even if signals keep interrupting it and it must be detected again.
 const SPIN_COST: Nanos = 50 * MILLISECOND;
 /// The longest delay before a spinning thread runs again.
 const MAX_SPIN_DELAY: Nanos = 100 * MILLISECOND;

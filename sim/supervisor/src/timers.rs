@@ -13,7 +13,8 @@ pub(crate) enum TimerId {
     /// The timer of `alarm` and `setitimer`.
     Alarm,
     Posix(i32),
-    /// A timerfd, identified by its tag. Processes can share one, so it is stored under its program's first process.
+    /// A timerfd, identified by the tag from `sys::set_timer_tag`. Processes can share a timerfd, so it is stored under
+    /// its program's first process.
     Descriptor(u32),
 }
 

@@ -41,7 +41,7 @@ pub fn set_time(time: Option<SimTime>) {
 
 /// The program that is currently running on this thread, and the simulated time.
 pub fn running_program() -> Option<PanicOrigin> {
-    // Between two of the world's events, a timer woke the program, so use madsim's clock.
+    // A timer may have woken the program before the upper bound in `RUNNING`, so also read madsim's clock.
     let elapsed = SimTime::after(TimeHandle::try_current()?.elapsed());
     let time = RUNNING.get()?.min(elapsed);
     let program = NAMES.with_borrow(|names| names.get(&plugin::node()).cloned())?;

@@ -42,7 +42,7 @@ pub fn build(root: &Path, copy: &Path, is_dev: bool, mutants: &[Site]) -> Result
     }
     let mut cargo = cargo(copy, "build");
     cargo.args(["--profile", profile, "--bin", "trial"]);
-    // Tests have built the dependencies with the features of the whole workspace.
+    // The reused dev dependencies were built by the tests with the whole workspace's features, so select the same.
     cargo.args(is_dev.then_some("--workspace"));
     let cargo = cargo.output().expect("cargo is there");
     if cargo.status.success() {
@@ -59,7 +59,7 @@ pub fn build(root: &Path, copy: &Path, is_dev: bool, mutants: &[Site]) -> Result
 pub fn failing_tests(copy: &Path, switch: Option<usize>) -> Vec<String> {
     let output = cargo(copy, "test")
         .args(["--package", "broker-core", "--package", "test-features", "--lib"])
-        // A mutant may make a test spin.
+        // A mutant may make a test loop forever, so run the tests under a timeout.
         .args(["--config", r#"target.'cfg(all())'.runner = "timeout --verbose 300""#])
         .env("LC_ALL", "C")
         .env(

@@ -99,8 +99,8 @@ impl Hunter {
         reason = "it measures real time"
     )]
     pub fn hunt(&self, switch: usize, baseline: &Baseline) -> HuntOutcome {
-        // A hunt is identical to the baseline until it reaches its mutant, so the mutant would not be reached now
-        // either.
+        // The baseline never reached this mutant. A hunt is identical to the baseline until it reaches its mutant, so
+        // it would not reach it either.
         if !baseline.reached.contains(&switch) {
             return HuntOutcome::NotReached;
         }
@@ -198,7 +198,7 @@ impl Hunter {
     /// Starts `trial COMMAND`, with its files in `COMMAND.out` and its standard error in `COMMAND.log`.
     fn start(&self, command: &str, arguments: &[&str], switch: Option<usize>) -> Running {
         let [out, log] = ["out", "log"].map(|ending| self.folder.join(command).with_extension(ending));
-        // `trial` would resume from an existing output directory.
+        // Remove the output directory, because `trial` would resume from it.
         if out.exists() {
             fs::remove_dir_all(&out).expect("the folder can be removed");
         }

@@ -21,7 +21,7 @@ const MIN_AMOUNT: f64 = 40.0;
 
 /// The number of further seeds that must repeat a violation, which is otherwise reported as unconfirmed. No margin
 /// covers the random draws that decide whether a fault does harm at all, such as whether the killed leader is also the
-/// group coordinator. Chance breaks a law in at most one seed in four, so it passes this test at most once in 256
+/// group coordinator. Chance breaks a law in at most one seed in four, so it does in all four at most once in 256
 /// times.
 const CONFIRMATIONS: u64 = 4;
 

@@ -23,7 +23,7 @@ pub(super) struct Checks {
     violations: Vec<Violation>,
     /// Violations that other seeds did not repeat.
     unconfirmed: Vec<Violation>,
-    /// The number of recovery times that were compared with the oracle. A few of them may disagree.
+    /// The number of recovery times that were compared with the estimate of `oracle.rs`. A few of them may disagree.
     estimates: usize,
     estimates_above_zero: usize,
     estimates_left_out: usize,

@@ -129,7 +129,7 @@ fn check_resolutions(case: &Case<'_>, checks: &mut Checks) {
         let is_settled = exit != Some(64) && !not_checked(&folder).contains(first);
         return checks.assert("the edit settles it", is_settled, &edited, || output);
     }
-    // Accepting the doubts cannot turn an inconclusive trial into a pass.
+    // Skip an inconclusive trial, because accepting its doubts cannot turn it into a pass.
     if folder.json("out/summary.json")["scenarios"][0]["row"]["verdict"] != "inconclusive" {
         let entry = |(title, _): &(String, String)| json!({ "requirement": title, "reason": "known" });
         let accepting = scenario.with("allow", doubts.iter().map(entry).collect());

@@ -45,14 +45,14 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
         return;
     }
     // A short delivery timeout needs a short request timeout, which also makes a producer leave a dead broker sooner.
-    // That is a real gain, so the original gets it too.
+    // That is a real gain, so the original scenario gets the short request timeout too.
     let impatient = short_request_timeout(scenario).filter(|_| variant.change == SHORT_TIMEOUT);
     let impatient = impatient.map(|scenario| case.trial.run(&scenario.with_measures(measures::delays(&scenario))));
     let original = impatient.as_ref().unwrap_or(&case.outcome);
 
     let gave_up_more = |bound: &Value, outcome: &Outcome| {
-        // A bound on lag counts records, so the variant must give up at least that many before they could have exceeded
-        // the bound.
+        // A bound on lag counts records. The given-up records would have exceeded it by themselves only if there are at
+        // least as many as the bound, so require that many.
         let min_lag = bound["below"].as_f64().map_or(0, |lag| lag.ceil() as u64);
         let earlier = if min_lag > 0 {
             queued_before(case, subject(bound))

@@ -33,8 +33,8 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
     };
     // The oracle cannot tell several faults apart, so all recovery times count from the start of the first fault.
     let start = scenario.start() as f64;
-    // A fault without effect has no recovery, but it still ends the wait of `warm_start`, so the two trials can have
-    // different loads.
+    // Skip a fault without effect (and so without a recovery) that came before the load. It still ends the wait of
+    // `warm_start`, so the two trials can have different loads.
     if recoveries.is_empty() && fault_free.iter().all(|record| record.due > start) {
         return;
     }
@@ -48,7 +48,7 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
 
     // Exception to the law: if a group is scaled to zero at 10 s and returns at 45 s, one trial cannot tell how much
     // delay a fault at 40 s added, or whether that fault caused an outage at 100 s. The figures of that group and of
-    // the trial are then reported as lower bounds, with such a reason, and meet no bound.
+    // the trial are then reported as lower bounds, with one of the two reasons below, and meet no bound.
     let has_doubt = recoveries
         .iter()
         .any(|recovery| matches!(recovery["unfinished"].as_str(), Some("scaled_in" | "late_afterwards")));

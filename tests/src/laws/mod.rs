@@ -93,7 +93,7 @@ pub fn check(trial: &Trial, seeds: Range<u64>, numbers: &[&str], jobs: usize) ->
     });
     let pool = pool.expect("threads start");
     let mut totals = pool.install(|| counters.reduce(Counters::default, Counters::merge));
-    // In a small sample, a law with a small share may never have applied. Try it on the first few seeds.
+    // With few seeds, a law with a small `share` may never have applied. Try such a law on the first few seeds.
     for law in laws {
         for seed in seeds.clone().take(10) {
             if totals.of(law.name).is_idle() {

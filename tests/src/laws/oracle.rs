@@ -24,7 +24,7 @@ const WINDOW: f64 = 5.0;
 /// The effect of a fault on some records. Times are in seconds from the start of the fault.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Harm {
-    /// When the harm ended: the last delayed record was done, or the first record after the last lost one was.
+    /// When the last delayed record was done, or, after a loss, when the next record was done.
     pub end: f64,
     /// Like `end`, but only for outages longer than `CLEAR_OUTAGE`, so that a stray loss long after an outage does not
     /// extend it.
@@ -165,8 +165,8 @@ impl Delivery {
         let done = record.acknowledged.zip(record.committed).filter(|_| is_written);
         let done = done.map(|(acknowledged, committed)| acknowledged.max(committed));
         is_offered(record).then_some(Delivery {
-            // An output or a retry has the due time of its input. Use its send time instead, because the wait until
-            // then belongs to the group.
+            // An output or a retry has the due time of its input. Use its send time instead, because the wait before
+            // the send is the group's delay, not the topic's.
             due: record.input.and(record.sent).unwrap_or(record.due),
             served: done,
             done,
@@ -213,8 +213,8 @@ fn delayed(faulty: &[Delivery], fault_free: &[Delivery], start: f64) -> Harm {
             continue;
         };
         let (wait, usual) = (served - delivery.due, longest[delivery.due as usize]);
-        // Where records wait by chance, one may wait twice as long as any in the fault-free trial. So a smaller excess
-        // counts only while the backlog from a larger excess drains.
+        // Where waits are random, one may be twice as long as any in the fault-free trial. So a wait of less than twice
+        // the usual counts only while the backlog from a longer wait drains.
         let is_in_backlog = harm.end > 0.0 && delivery.due < start + harm.end;
         if wait > if is_in_backlog { usual } else { 2.0 * usual } + TOLERANCE {
             harm = harm.max(Harm::new(served - start, wait - 2.0 * usual));

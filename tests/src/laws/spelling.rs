@@ -49,7 +49,8 @@ fn check_drills(case: &Case<'_>, checks: &mut Checks) {
         || format!("the drills exit with {exit} and {other_exit}: {results:?}"),
     );
 
-    // Any wait for a new member misses this bound.
+    // Give a group its topic's name, and check that the drill still blames a missed bound on the group. The bound of 1
+    // ms is missed by any wait for a new member.
     let Some(workers) = first
         .list("workers")
         .iter()

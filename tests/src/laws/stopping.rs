@@ -50,7 +50,7 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
 
 /// Checks that a trial does not pass if it ended while a group that can keep up still had records to read.
 fn check_ending(case: &Case<'_>, checks: &mut Checks) {
-    // A recreated topic leaves a group's offsets beyond the end of its log.
+    // Recreate the topic. The group's offsets are then beyond the end of the new log, so records may remain unread.
     let reader = case.scenario.readers()[0];
     let recreation = json!({ "at": time(case.scenario.duration() - 15), "for": "2s", "delete_topic": case.scenario.topics_of(reader)[0] });
     let scenario = case.scenario.adding("faults", recreation);

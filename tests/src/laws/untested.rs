@@ -116,7 +116,7 @@ fn check_baselines(case: &Case<'_>, checks: &mut Checks) {
             fault["for"] = json!(format!("{}ms", length * 950));
         }
     });
-    // A commit flushes, so a transaction of the default duration is too short to wait for `linger.ms`.
+    // A commit flushes the producer, so `linger.ms` has no effect in transactions of the short default duration.
     let lingers = |producers: &Value| {
         let transactions = &producers["transactions"];
         transactions.is_null() || transactions["duration"].is_string()
@@ -154,8 +154,8 @@ fn check_baselines(case: &Case<'_>, checks: &mut Checks) {
                 .with_measures(Vec::new()),
         );
     }
-    // These changes alter the timing. With one seed, that alone could raise a doubt, whether or not the weaker test is
-    // noticed.
+    // These changes alter the timing. With one seed, that alone could raise a doubt, even if Trial failed to notice
+    // that the test is weaker. So use three seeds.
     let is_retimed = matches!(change, "a shorter fault" | "a lower rate");
     let seeds = if is_retimed { 3 } else { 1 };
     // Only a run that passes by itself shows what the comparison adds.

@@ -28,7 +28,7 @@ impl Generator {
                 .and_then(|count| count.parse().ok())
                 .expect("workers have a count");
             // A rolling restart takes one step for each worker that may be running, and must finish before the load
-            // ends.
+            // ends. So do not let the group grow if its workers are restarted.
             let max_replicas = if restarts_workers {
                 count
             } else {

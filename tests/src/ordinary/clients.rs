@@ -232,7 +232,7 @@ impl Generator {
     }
 
     fn retries(&mut self, workers: Table, failure_rates: &[f64]) -> Table {
-        // Rates are low, so a mishap affects a dead-lettered record only if many records fail.
+        // Record rates are low, so many records must fail for the mishap to affect one that is dead-lettered.
         if self.file.mishap.is_some() {
             return workers
                 .with("failure", self.pick(&[0.2, 0.5]))

@@ -265,7 +265,7 @@ fn verdict(dir: &TestDir, folder: &str, index: usize) -> Value {
 }
 
 fn a_large_loss_in_one_of_three_seeds_is_worse(dir: &TestDir) {
-    // The leader depends on the seed. In the baseline, the broker that is cut off has no replica.
+    // The cut-off broker 2 leads the partition in only one seed. In the baseline, it has no replica at all.
     let cut = r#"{ at = "16s", for = "12s", partition = [["broker 2"]] },"#;
     dir.write("a.toml", &SMALL_LOSS.replace("\n]", &format!("{cut}]")));
     dir.real("run a.toml --out main --set topics.orders.replicas=[[1,3]]")

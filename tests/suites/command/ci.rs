@@ -205,7 +205,7 @@ fn a_run_leaves_summaries(dir: &TestDir) {
     page.assert_contains("`trial replay scenarios/durability/bad.toml --seed 0 --digest 0000000000005bd1`");
     let xml = dir.text("out/j.xml");
     xml.assert_contains("<testsuite name=\"durability\" tests=\"2\" skipped=\"0\" errors=\"0\" failures=\"1\">");
-    // The page is appended to, because it summarizes a whole CI job.
+    // A second run appends to the Markdown page, because the page summarizes a whole CI job.
     dir.trial("run scenarios --markdown out/page.md --keep-at-most 0")
         .ended(1);
     let twice = dir.text("out/page.md");
@@ -219,7 +219,7 @@ fn few_files_are_kept_of_many_failures(dir: &TestDir) {
         .ended(1);
     let records = dir.files().into_iter().filter(|file| file.ends_with("record.json"));
     assert_eq!(records.count(), 2);
-    // Of 100 seeds, 67 are multiples of 2 or 3.
+    // Of 100 seeds, the 67 multiples of 2 or 3 fail, and two of them are kept.
     let expected = "files of 65 more failing trials are not kept (at most 10 per signature, --keep-at-most 2)";
     output.prints_out(expected);
     // Whichever limit applies, the trials with files and those reported as not kept add up to all the failures.

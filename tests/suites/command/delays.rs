@@ -473,7 +473,7 @@ fn throughput_of_an_unread_topic_leaves_out_duplicates(dir: &TestDir) {
     let line = run(dir, &scenario.replace("CONFIG", config), "", 0);
     let orders = &line["record_counts"]["topics"]["orders"];
     assert!(number(&orders["duplicated"]) > 0.0, "{orders}");
-    // The period begins with the first send.
+    // The period over which throughput is measured begins with the first send.
     let period = number(&orders["acknowledged"]) / number(&line["figures"][0]["useful_throughput"]);
     assert!((58.0..=60.0).contains(&period), "{period}");
 }
@@ -492,8 +492,8 @@ fn time_lag_is_not_met_by_deleting_the_inputs_of_an_abort(dir: &TestDir) {
 }
 
 /// The topic is recreated with one partition. The owners of the other partitions wait a minute for their commits, and
-/// the rebalance that follows takes another minute. Whether that starts at once depends on the group leader, so the
-/// test checks that several seeds all miss the bound.
+/// the rebalance that follows takes another minute. Whether the outage starts at once depends on the group leader, so
+/// the test checks that several seeds all miss the bound.
 fn an_outage_long_after_a_fault_meets_no_bound(dir: &TestDir) {
     let scenario = r#"
         duration = "150s"

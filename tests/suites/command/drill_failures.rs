@@ -251,7 +251,7 @@ fn a_busy_group_has_the_outage_of_its_topic(dir: &TestDir) {
         producers = [{ name = 'app', topics = ['audit', 'orders'], rate = 30 }]
         workers = [{ name = 'reader', count = 2, topics = ['audit', 'orders'], processing = '10ms' }]";
     drill(dir, text, "--only broker-crash --no-cures").ended(1);
-    // Each of the two brokers fails under both loads, and only the first broker has the replica of `audit`.
+    // The drill crashes each of two brokers under two loads. Only the first broker has the replica of `audit`.
     assert_eq!(harms(dir, "reader"), ["outage", "outage", "", ""]);
 }
 

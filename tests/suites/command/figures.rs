@@ -165,7 +165,7 @@ fn figures_of_latency_include_the_wait_before_a_send(dir: &TestDir) {
           { that = "publish_latency(shop).p95", from = "10s" },
         ]"#;
     let line = run(dir, &format!("{SHOP}{more}"), 0);
-    // A fifth of the records came due in the pause, so one in twenty waited for at least three quarters of it.
+    // A fifth of the records came due in the 6 s pause, so one in twenty (p95) waited for at least 4.5 s.
     assert!((3_500.0..6_000.0).contains(&measure(&line, 0)), "{line}");
     assert!(measure(&line, 1) < 100.0, "{line}");
     assert!((6.0..8.0).contains(&figures(&line).recoveries[0].seconds), "{line}");
@@ -184,7 +184,7 @@ fn figures_from_the_wire_show_the_outage_of_one_partition(dir: &TestDir) {
     let line = run(dir, scenario, 1);
     assert!((10_000.0..15_000.0).contains(&measure(&line, 0)), "{line}");
     run(dir, &scenario.replace("factor = 1", "factor = 3"), 0);
-    // On the wire, a producer that has finished looks like one that cannot send.
+    // Inconclusive, because on the wire a producer that has finished looks like one that cannot send.
     run(dir, &scenario.replace("rate = 20", "rate = 20, stop = '10s'"), 2);
 }
 

@@ -32,8 +32,8 @@ fn hunt(dir: &TestDir, flags: &str) -> CommandOutput {
     dir.real(&format!("hunt scenarios --guided {flags}"))
 }
 
-/// The digests of the trials that were drawn rather than mutated. A mutated trial may repeat a digest, since
-/// `leader of orders/0` may be `broker 2`.
+/// The digests of the trials that were drawn rather than mutated. A mutated trial may repeat a digest, since two
+/// targets such as `leader of orders/0` and `broker 2` may be the same node.
 fn digests(output: &CommandOutput) -> BTreeSet<String> {
     let drawn = output.json().into_iter().filter(|line| line["mutated"] == false);
     let digests: BTreeSet<String> = drawn.map(|line| line["digest"].to_string()).collect();

@@ -27,8 +27,8 @@ fn the_laws_ask_for_every_measure_count_and_fault(dir: &TestDir) {
 }
 
 fn the_laws_hold_for_a_few_scenarios(dir: &TestDir) {
-    // With these seeds, the premise of every law holds at least once. Seed 0 has four groups, and would cost as much as
-    // all of them together.
+    // With these seeds, the premise of every law holds at least once. Seed 0 is left out: it has four groups, and would
+    // cost as much as the other seeds together.
     assert_laws_hold(dir, 1..7);
 }
 

@@ -169,7 +169,7 @@ topic = "orders"
 rate = 10
 config = { "delivery.timeout.ms" = 5000, "request.timeout.ms" = 2000 }
 "#;
-    // The count is 0 in the model, but that guarantees nothing about the real library, hence `--no-strict`.
+    // `remaining` is 0 in the model, but that guarantees nothing about the real library, hence `--no-strict`.
     run(dir, scenario, "kafka-go", "--seeds 0..3 --no-strict").ended(0);
     // A worker that really cannot keep up still fails.
     let slow = "--seeds 0..3 --set workers.billing.processing=4s --set settle=30s";

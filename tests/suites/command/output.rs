@@ -244,7 +244,7 @@ fn compression_is_reported(dir: &TestDir) {
     );
 }
 
-/// The truncation comes long before the loss shows.
+/// The quirk's wrong truncation is a finding of its own, which comes long before the loss shows.
 fn the_headline_is_the_earliest_finding(dir: &TestDir) {
     let arguments = "run shipped:durability/two-elections --seed 0 --quirk truncate-to-high-watermark --json";
     let output = dir.real(arguments).ended(1);

@@ -184,7 +184,7 @@ fn own_files_include_the_baseline_of_a_drill(dir: &TestDir) {
         for _ in 0..2 {
             drill(ONE_REPLICA, &compared).ended(1);
         }
-        // A drill without a baseline accepts the weakness.
+        // A drill without `--baseline` replaces the stored results, so the weakness becomes part of the baseline.
         drill(ONE_REPLICA, "").ended(1);
         drill(ONE_REPLICA, &compared).ended(0);
     }

@@ -79,7 +79,7 @@ fn a_cure_with_restarts_is_verified_against_a_leader(dir: &TestDir) {
     dir.write("producer.properties", "acks=1\n");
     dir.real("init --from compose.yml --from producer.properties --client java")
         .ended(0);
-    // The brokers' defaults need restarts, after which the broker that crashes must lead again.
+    // Curing the brokers' defaults needs restarts. After them, the broker that the drill crashes must lead again.
     dir.real("drill scenario.toml --only broker-crash --out out").ended(1);
     let patch = dir.text("out/runbook/files.patch");
     for line in ["KAFKA_DEFAULT_REPLICATION_FACTOR: 3", "+acks=all"] {

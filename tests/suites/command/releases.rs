@@ -1,6 +1,7 @@
 //! The files that the releases since 0.6.0 have stored (see `../stored/README.md`).
 //!
-//! An archive holds what a release wrote for the commands below. That of 0.7.0 has only the files that gained a field.
+//! An archive holds what a release wrote for the commands below. The 0.7.0 archive has only the files that gained a
+//! field.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

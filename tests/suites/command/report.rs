@@ -209,7 +209,7 @@ fn the_index_of_a_report_lists_signatures_also_after_a_merge(dir: &TestDir) {
 }
 
 fn report_draws_the_files_of_earlier_releases(dir: &TestDir) {
-    // Without --out, a run of that release had no summary.
+    // These fixtures have no summary, because the earlier release wrote none without `--out`.
     restore(dir, "stored/data/record-lossy.json", "run/lossy/0/record.json");
     restore(dir, "stored/data/record-calm.json", "run/calm/0/record.json");
     let output = dir.trial("report run --csv --perfetto --no-strict").ended(0);

@@ -63,7 +63,7 @@ fn kafka_python_reads_what_a_log_writes(python: &str, codec: Compression) -> Res
     records.truncate(cut as usize);
     replica.log.begin_epoch(LeaderEpoch(1));
     produce(&mut replica, &mut records, codec, 260);
-    // No new segment is rolled until the truncation is durable.
+    // Flush, because the log rolls no new segment until its truncation is durable.
     replica.flush();
     produce(&mut replica, &mut records, codec, 500);
     replica.flush();

@@ -153,7 +153,8 @@ fn the_preferred_leader_came_back(trial: &Recording) -> bool {
             if !is_preferred {
                 moved.insert(change.partition);
             }
-            // Ignore low epochs: a restarted broker replays older changes, in which the first leader had epoch 0.
+            // Ignore low epochs: a restarted broker replays old changes, and the first leader (epoch 0) would look like
+            // a return to the preferred leader.
             is_preferred && change.leader_epoch.0 > 1 && moved.contains(&change.partition)
         }
         _ => false,

@@ -58,7 +58,7 @@ fn action() -> impl Strategy<Value = Action> {
 }
 
 impl Cluster {
-    /// How often a node has closed a connection of this number.
+    /// How often `node` has hung up on an inbound connection with this id.
     fn hang_ups(&self, node: u32, connection: u64) -> usize {
         let closed = (node, ConnectionId::Inbound(connection));
         self.hung_up.iter().filter(|hung_up| **hung_up == closed).count()

@@ -12,7 +12,7 @@ fn produce(partition: TopicPartition, acks: Acks) -> ProduceRequest {
     builder.push(Timestamp(0), None, Some(b"x"), &[]);
     ProduceRequest {
         acks,
-        // Longer than followers wait for their lost responses (`request.timeout.ms`).
+        // Outlasts `request.timeout.ms`, which followers wait before they resend a fetch whose response was lost.
         timeout: 45 * SECOND,
         partitions: [(partition, builder.build())].into(),
         transaction: None,

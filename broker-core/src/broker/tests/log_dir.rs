@@ -55,7 +55,7 @@ fn a_checkpoint_above_the_end_of_a_log_is_corrected() {
     assert_eq!(cluster.nodes[&1].files[&FileName::HighWatermarkCheckpoint], b"");
 }
 
-/// The vote that a restarted process reads may exist only in the page cache.
+/// The vote that a restarted process reads may be only in the page cache, where a power loss could still erase it.
 #[test]
 fn the_vote_of_an_open_election_is_stored_again_after_a_restart() {
     let mut cluster = Cluster::new(Quirks::default());
@@ -78,7 +78,7 @@ fn the_vote_of_an_open_election_is_stored_again_after_a_restart() {
     assert_eq!(voter(&cluster), Some(first));
 }
 
-/// A broker trusts an indexed segment at startup, so with the index it would halt on the same damage again.
+/// Startup does not verify an indexed segment. If the index stayed, the broker would halt on the same damage again.
 #[test]
 fn a_broker_that_halts_over_a_damaged_segment_removes_its_index() {
     let config = BrokerConfig {

@@ -95,7 +95,7 @@ impl Cluster {
         ConsumerGroupHeartbeatResponse::try_from(self.request(to, request)).unwrap()
     }
 
-    /// Kills the coordinator, and returns its successor once that has loaded.
+    /// Kills the coordinator, and returns the new coordinator once it has loaded the group.
     pub(super) fn fail_over(&mut self, coordinator: u32) -> u32 {
         self.kill(coordinator);
         let through = BROKERS

@@ -46,7 +46,6 @@ struct Commit {
     failures: u32,
 }
 
-/// The reason for a commit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum CommitReason {
     /// The application waits for the result, in a commit or close call.
@@ -380,12 +379,12 @@ fn positions(step: &Step<'_>, position_of: impl Fn(&Assigned) -> Option<Position
     let needs_record = step.config.trial_client.has(Behaviour::CommitsOnlyAfterReading);
     let stops_at_record = step.config.trial_client.has(Behaviour::CommitsOnlyRecords);
     let position = |partition: &Assigned| {
-        // A seek forgets the epoch, but not the records that were processed before it.
+        // A seek clears `offset_epoch`, so also check whether any record was delivered before the seek.
         let has_read = |position: &Position| position.offset_epoch.is_some() || partition.was_read();
         let mut position = position_of(partition).filter(|position| !needs_record || has_read(position))?;
         if stops_at_record {
-            // Libraries with `CommitsOnlyRecords` commit only new records. Skip a partition that a recreated topic
-            // lacks: it has none, and would make every commit fail.
+            // Such a library commits a partition only after reading new records from it. So skip a partition that a
+            // recreated topic no longer has: it gets no new records, and including it would make every commit fail.
             let topic = step.metadata.topic(&partition.topic);
             if topic.is_some_and(|topic| i64::from(partition.partition.0) >= i64::from(topic.partitions)) {
                 return None;

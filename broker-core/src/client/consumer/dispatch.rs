@@ -186,7 +186,7 @@ impl Consumer {
         if reaction == Some(Reaction::RefreshMetadata) {
             self.metadata.request_update();
         }
-        // A leader that has only just restarted rejects the first fetch, which causes one more pause.
+        // Fetches were paused for a lost leader. Just after restarting, it rejects the first fetch, so pause once more.
         if !response.error.is_ok() && self.fetch_pauses > 0 {
             self.pause_fetches(now);
             self.fetch_pauses = 0;
@@ -203,9 +203,10 @@ impl Consumer {
                 return;
             }
         }
-        // The leader may still have the offset, so keep the position and go back to the leader. Java checks whether a
-        // read replica is set, not which broker responded, so once that is cleared, a follower's error resets the
-        // position (`FetchCollector.handleInitializeErrors`).
+        // The offset is out of range on the read replica, but the leader may have it: keep the position and go back to
+        // the leader. Like Java, this checks whether a read replica is set, not which broker responded. So a follower's
+        // error that arrives after the read replica was cleared does reset the position
+        // (`FetchCollector.handleInitializeErrors`).
         if response.error == ErrorCode::OffsetOutOfRange && self.assigned.at_mut(index).read_replica.take().is_some() {
             return self.back_off(now, index);
         }

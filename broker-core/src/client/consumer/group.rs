@@ -78,8 +78,8 @@ impl Consumer {
         self.needs_poll
     }
 
-    /// Whether rebalances wait for the application only if it has a listener. True in the consumer protocol without
-    /// auto-commit, and in some libraries.
+    /// Whether a rebalance can proceed between polls, provided that the application has no rebalance listener. True in
+    /// the consumer protocol without auto-commit, and in some libraries.
     pub fn rebalances_in_background(&self) -> bool {
         self.config.group_protocol == GroupProtocol::Consumer && !self.config.enable_auto_commit
             || self.config.trial_client.has(Behaviour::BackgroundRebalances)

@@ -65,8 +65,8 @@ const MAX_IN_FLIGHT: usize = 100;
 /// leader's log (KIP-320). Positions skip transaction markers, and with `isolation.level=read_committed` aborted
 /// transactions, as soon as these are fetched.
 ///
-/// With `trial.client`, the consumer imitates another library wherever a [`Behaviour`] or the error table has an entry
-/// for it.
+/// With `trial.client`, the consumer imitates another library wherever that library has a [`Behaviour`], or its own
+/// reaction to an error.
 pub struct Consumer {
     config: ConsumerConfig,
     quirks: Quirks,
@@ -222,7 +222,6 @@ impl Consumer {
         self.set_paused(now, partitions, true);
     }
 
-    /// Resumes paused partitions.
     pub fn resume(&mut self, now: Now, partitions: &[TopicPartition]) {
         let now = self.record_time(now);
         self.set_paused(now, partitions, false);

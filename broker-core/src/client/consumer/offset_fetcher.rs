@@ -83,7 +83,7 @@ fn resumes_at_log_start(partition: &Assigned, config: &ConsumerConfig) -> bool {
     }
 }
 
-/// Whether the position is beyond the end of a log with this `start`, and the library waits there.
+/// Whether the position is past the end of the log that begins at `start`, and the library waits instead of resetting.
 fn waits_beyond_end(partition: &Assigned, start: Option<Offset>, config: &ConsumerConfig) -> bool {
     when_out_of_range(config) == Some(Reaction::ResumeAtLogStart)
         && partition.stage() == Stage::Reset(ResetCause::OutOfRange)

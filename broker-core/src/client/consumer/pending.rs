@@ -5,7 +5,6 @@ use alloc::vec::Vec;
 use super::CommitId;
 use crate::types::{GroupEpoch, NodeId, TopicPartition};
 
-/// The context needed to handle a request's response.
 pub(super) enum PendingRequest {
     Metadata,
     /// A Fetch for all partitions that are read from this broker.

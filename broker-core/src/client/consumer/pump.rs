@@ -51,7 +51,8 @@ impl Consumer {
                 .id()
                 .is_some_and(|id| !self.metadata.knows(id) || needs_leader && self.metadata.is_outdated(id));
             if is_unknown {
-                // The partition, or its leader epoch, is newer than the metadata.
+                // The metadata does not list this partition yet, or has an older leader epoch than its committed
+                // offset.
                 self.metadata.request_update();
             }
             let Some(kind) = offset_fetcher::kind(partition.stage()) else {

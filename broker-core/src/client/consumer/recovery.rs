@@ -16,13 +16,13 @@ const HEARTBEAT_RETRIES: u32 = 3;
 /// kafka-go's `JoinGroupBackoff`.
 const JOIN_GROUP_BACKOFF: Duration = Duration::from_secs(5);
 
-/// The failures since the coordinator last responded, and the recovery that the library's error table has started.
+/// The failures since the coordinator last responded, and the progress of the library's reaction to them.
 #[derive(Default)]
 pub(super) struct Recovery {
     failures: u32,
     /// Whether the member has stopped committing, and will end its generation when its next heartbeat is due.
     is_rejoining: bool,
-    /// The deadline for the in-flight fetches that a rejoining member waits for after that heartbeat.
+    /// Until when a rejoining member waits for its in-flight fetches, once its next heartbeat has come due.
     fetches_end: Option<Instant>,
     /// Until this time, the member neither looks up the coordinator nor sends it requests.
     paused_until: Instant,

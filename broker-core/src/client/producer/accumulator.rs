@@ -228,7 +228,7 @@ impl Accumulator {
     /// Whether the partition has an unsent batch that the record does not fit into.
     pub fn has_full_batch(&self, index: usize, record: &ProducerRecord) -> bool {
         let partition = &self.partitions[index];
-        // A batch that is being retried leaves the queue at each attempt, which makes room for another.
+        // Only unsent batches count: the library takes a batch out of its queue to send it, which makes room.
         match (&partition.open, partition.queue.back()) {
             (Some(_), _) => !self.fits(index, record),
             (None, last) => last.is_some_and(|batch| batch.attempts == 0),
@@ -385,7 +385,8 @@ impl Accumulator {
             queue.cursor = cursor;
             queue.drained_at = Some(now);
         }
-        // Also update the partitions held back by their backoff: they are no longer due if the clock was set back.
+        // Also update the partitions skipped for their backoff: after the clock was set back, they may still be marked
+        // due.
         for index in drained.iter().chain(&held_back) {
             self.update(now, *index);
         }
@@ -433,7 +434,7 @@ impl Accumulator {
         queue.drain(..count).collect()
     }
 
-    /// When the partition's next attempt fails because it has no leader, if the library counts that.
+    /// When the partition's next attempt fails for lack of a leader, in a library that counts this as an attempt.
     #[inline]
     pub fn fails_leaderless_at(&self, index: usize) -> Option<Instant> {
         if self.partitions[index].leader.is_none()
@@ -572,8 +573,8 @@ impl Accumulator {
         }
     }
 
-    /// Runs once the partition has no batch with sequence numbers left. If a sequence is unresolved and not everything
-    /// was acknowledged, requests a new epoch. Also adopts the producer's current id and epoch
+    /// Does nothing while the partition has batches with sequence numbers. After that, requests a new epoch if an
+    /// expired batch may have left a gap in the sequence, and adopts the producer's current id and epoch
     /// (`TransactionManager.maybeResolveSequences`, `maybeUpdateProducerIdAndEpoch`).
     fn settle_sequence(&mut self, index: usize) {
         let partition = &mut self.partitions[index];

@@ -36,7 +36,6 @@ impl Attempt {
 }
 
 impl Producer {
-    /// Handles the result of an attempt to send a batch.
     pub(super) fn on_attempt_result(&mut self, now: Instant, index: usize, position: u64, attempt: Attempt) {
         let id = self.accumulator.partition(index).id;
         if attempt.error.is_stale_metadata() {
@@ -76,7 +75,8 @@ impl Producer {
                 error,
                 ErrorCode::RequestTimedOut | ErrorCode::NotEnoughReplicasAfterAppend
             );
-        // In a transaction, a batch that the broker rejected keeps its order and its sequence numbers.
+        // Such a library gives the sequence numbers to the next batch, unless a broker rejected this one in a
+        // transaction.
         let is_overtaken = self.identity.is_some() || is_idempotent && !attempt.has_response;
         if self.config.trial_client.has(Behaviour::ReusesSequences) && is_overtaken {
             self.accumulator.partition_mut(index).close_gap(&batch);
@@ -131,7 +131,8 @@ impl Producer {
                 self.stop(now, error);
             }
             outcome => {
-                // A batch that has used up its retries may be in the log, so its sequence numbers count as used.
+                // A batch that has used up its retries may be in the log, so it is not taken to leave a gap in the
+                // sequence.
                 let leaves_gap = matches!(outcome, Outcome::Reorder | Outcome::Renumber) || self.has_retries(&batch);
                 if batch.sequence.is_some() && leaves_gap && !self.quirks.sequence_burned_for_unsent {
                     match self.transactions {
@@ -219,8 +220,9 @@ impl Producer {
         self.end(index, batch, ErrorCode::None, Ok(SendOk { base_offset }));
     }
 
-    /// Fails a batch after `delivery.timeout.ms`. Only a retried batch leaves its sequence numbers unresolved.
-    /// Otherwise the broker rejects the next batch until that expires too (`Sender.failExpiredBatches`).
+    /// Fails a batch after `delivery.timeout.ms`. Only a retried batch marks its sequence numbers as unresolved. If a
+    /// first attempt expires and leaves a gap, the producer does not notice, and the broker rejects the next batch
+    /// until that expires too (`Sender.failExpiredBatches`).
     pub(super) fn expire(&mut self, index: usize, batch: Batch) {
         if self.quirks.sequence_burned_for_unsent {
             self.burn_sequence(index, &batch);

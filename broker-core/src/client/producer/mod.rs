@@ -131,8 +131,8 @@ pub struct SendFailed {
 /// As in Kafka, idempotence needs `acks=all`, retries, and at most 5 requests in flight; with other settings it is off.
 /// An idempotent producer with a `transactional.id` sends only within transactions: see [`Producer::init_transactions`].
 ///
-/// With `trial.client`, the producer imitates another library wherever a [`Behaviour`] or the error table has an entry
-/// for it.
+/// With `trial.client`, the producer imitates another library wherever that library has a [`Behaviour`], or its own
+/// reaction to an error.
 pub struct Producer {
     config: ProducerConfig,
     quirks: Quirks,
@@ -163,9 +163,9 @@ pub struct Producer {
     unknown_topic_responses: u32,
     /// When a connection first failed after the last Metadata response.
     lacks_metadata_since: Option<Instant>,
-    /// The count of Metadata responses when a failed connection last counted as an attempt.
+    /// The number of Metadata responses at the time when a failed connection last used up a retry.
     responses_at_attempt: u64,
-    /// The leader at which a request last timed out, and when, if the library keeps that connection.
+    /// The leader that last let a request time out, and when. Set only if the library keeps using that connection.
     silent_leader: Option<(NodeId, Instant)>,
     /// The fatal error that stopped the producer.
     fatal: Option<ErrorCode>,

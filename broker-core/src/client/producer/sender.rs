@@ -20,7 +20,6 @@ use super::{Producer, ProducerRecord, SendId};
 /// librdkafka's `sticky.partitioning.linger.ms`.
 const STICKY_LINGER: Duration = Duration::from_millis(10);
 
-/// The context needed to handle a request's response.
 pub(super) enum PendingRequest {
     /// The batches in the request, as (partition index, batch position).
     Produce(Vec<(usize, u64)>),
@@ -114,7 +113,8 @@ impl Producer {
                 self.accumulator.update(now, index);
             }
         }
-        // Update these only after the loop: their timers are due again at once, so it would never end.
+        // Update overdue partitions only now: an update rearms a timer that is already due, so the loop would never
+        // end.
         for index in &overdue {
             self.accumulator.update(now, *index);
         }

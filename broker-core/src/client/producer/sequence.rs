@@ -15,7 +15,6 @@ pub(super) fn wrapped(ordinal: Ordinal) -> Sequence {
     Sequence((ordinal & 0x7fff_ffff) as i32)
 }
 
-/// A producer id and epoch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct ProducerIdentity {
     pub id: ProducerId,

@@ -41,7 +41,7 @@ impl Producer {
         if error == ErrorCode::NetworkException {
             self.lacks_metadata_since.get_or_insert(now);
         }
-        // A Metadata request may wait behind Produce requests, and the library then waits with it.
+        // Such a library retries only after a Metadata response, which may be stuck behind Produce requests.
         let lacks_metadata = self.metadata.is_in_flight()
             || self.network.has_waited(now, HELD_UP)
             || self.network.has_connection() && self.metadata.responses() == self.responses_at_attempt;
@@ -172,7 +172,8 @@ impl Producer {
     }
 
     fn give_up(&mut self, index: usize, batch: Batch, error: ErrorCode) {
-        // The leader would refuse the next batch if this one's sequence numbers never reached it.
+        // Bump the epoch: if this batch never reached the leader, the gap in the sequence would make it refuse the
+        // next.
         if batch.sequence.is_some() && self.transactions.is_none() {
             self.accumulator.request_new_epoch(index);
         }

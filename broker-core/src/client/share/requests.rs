@@ -212,7 +212,8 @@ impl ShareConsumer {
                 self.names.insert(added.topic, name.clone());
             }
         }
-        // An acknowledgement adds its partition to the session, unless the request also forgets it.
+        // The broker adds each acknowledged partition to the session, so list it as forgotten unless it is being
+        // fetched.
         let known: SortedSet<TopicPartition> = session.partitions.iter().chain(partitions.keys()).copied().collect();
         let forgotten = known.difference(&requested).copied().collect();
         session.partitions = requested;

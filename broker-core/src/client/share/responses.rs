@@ -103,7 +103,7 @@ impl ShareConsumer {
                 }
             }
         }
-        // Back off, although Java fetches again at once: that would only fill a trial with errors.
+        // Back off after a failure. Java fetches again at once, but copying that would only fill a trial with errors.
         if has_failed && self.wants_records {
             self.sessions.entry(node).or_default().retry_at = now + self.retry_backoff.initial;
         }

@@ -62,7 +62,7 @@ fn proposals_are_checked_in_kafkas_order() {
     let unknown = TopicPartition::new(TopicId(9999), 0);
     let (_, partition) = shrunk();
     let beyond = TopicPartition::new(partition.topic, 1);
-    // Partition, sender, (leader epoch, partition epoch), ISR, error. Each row breaks its rule and those after it.
+    // Partition, sender, (leader epoch, partition epoch), ISR, error. Each row also fails all later checks.
     for (name, requested, sender, epochs, isr, error) in [
         (
             "unknown topic",

@@ -97,7 +97,7 @@ fn leaders_are_spread_evenly_and_pairs_fairly() {
         *pairs.entry(state.replicas.clone()).or_default() += 1;
     }
     assert!(leaders.values().all(|count| *count == 50), "{leaders:?}");
-    // About 17 each; without reshuffling the order there would be four pairs of 50.
+    // Each of the 12 broker pairs occurs about 17 times. Without reshuffling, four pairs would occur 50 times each.
     assert_eq!(pairs.len(), 12);
     assert!(pairs.values().all(|count| (8..=27).contains(count)), "{pairs:?}");
 }

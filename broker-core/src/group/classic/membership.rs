@@ -125,7 +125,8 @@ impl ClassicGroup {
     pub(super) fn session_expired(&mut self, step: &mut Step<'_, '_>, id: &MemberId) {
         let Some(member) = self.members.get(id) else { return };
         let waits = member.joining.is_some() || member.syncing.is_some();
-        // A member with a parked request is not expected to send heartbeats, so only a new one expires then.
+        // A member with a parked request cannot send heartbeats, so it expires only if it is new and its join timed
+        // out.
         if member.new || !waits {
             self.remove(step, id, RemovalCause::SessionTimeout);
             self.member_is_gone(step);

@@ -152,7 +152,8 @@ impl ConsumerGroup {
         {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
-        // A member that must revoke partitions has already joined, and will rejoin after revoking them.
+        // Exempt a member that must revoke partitions: it has already joined, and rejoins by itself after revoking
+        // them.
         if member.current.epoch < self.rejoin_epoch(step.config)
             && member.current.state != MemberState::UnrevokedPartitions
         {
@@ -255,7 +256,7 @@ pub(super) fn assignment_of(assigned: &[TopicPartition], subscription: &[u8], to
     }
     let partitions = by_topic.into_iter().collect();
     let encoded = Assignment { partitions }.encode();
-    // All versions have the same fields.
+    // Only the version prefix needs replacing, since all versions have the same fields.
     let (version, fields) = encoded.split_at(2);
     [subscription.get(..2).unwrap_or(version), fields].concat().into()
 }

@@ -52,7 +52,7 @@ impl ConsumerGroup {
             }
             None => None,
         };
-        // A known member that may not rejoin with epoch 0 is fenced until its session expires.
+        // Before Kafka 4.4, a known dynamic member that rejoins with epoch 0 can be fenced until its session expires.
         let may_start_over = request.instance.is_some() || step.config.version.has(Difference::RejoinWithEpochZero);
         if !joins || known.is_some() && !may_start_over {
             check_epoch(&known.ok_or(ErrorCode::UnknownMemberId)?.current, request)?;

@@ -75,7 +75,7 @@ impl ConsumerGroup {
         Ok((upgraded, records, events))
     }
 
-    /// Whether the group may be downgraded when `leaving` goes, which must be its last member of the consumer protocol.
+    /// Whether the group may be downgraded when `leaving` is removed: all other members must use the classic protocol.
     pub(super) fn may_downgrade_without(&self, leaving: &MemberId, config: &BrokerConfig) -> bool {
         let is_classic = |member: &Member| member.metadata.classic.is_some();
         let (mut others, count) = (

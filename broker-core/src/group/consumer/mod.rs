@@ -257,7 +257,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// Restores the timers, which are all that a decision changes before its records are in the log.
+    /// Restores the timers after a failed append. Nothing else needs undoing, since all other state changes by replay.
     pub(super) fn append_failed(&self, step: &mut Step<'_, '_>) {
         let timeout = step.topics.group_config(&step.group).session_timeout(step.config);
         self.start_sessions(&step.group, timeout, step.timers, step.ctx.now);

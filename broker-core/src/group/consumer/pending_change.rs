@@ -189,7 +189,7 @@ impl<'a, 't, 'c, 'x> PendingChange<'a, 't, 'c, 'x> {
             return;
         }
         let timer = Timer::Revocation(id.clone());
-        // A classic member's deadline starts when it is told to rejoin.
+        // A classic member gets no revocation timer: its deadline starts when it is told to rejoin.
         if next.state == MemberState::UnrevokedPartitions && member.metadata.classic.is_none() {
             let timeout = member.metadata.rebalance_timeout;
             self.step.start(timer, timeout);

@@ -118,7 +118,7 @@ impl GroupCoordinator {
             Request::ConsumerGroupHeartbeat(body) => consumer::check_heartbeat(body),
             Request::ShareGroupHeartbeat(body) => share::check_heartbeat(body),
             Request::DescribeShareGroupOffsets(_) => Ok(()),
-            // Old clients commit under the empty id, so Kafka also describes and deletes that group.
+            // Old clients commit under an empty group id, so Kafka also lets that group be read, described and deleted.
             Request::OffsetCommit(_)
             | Request::OffsetFetch(_)
             | Request::DescribeGroups(_)
@@ -190,7 +190,7 @@ impl GroupCoordinator {
                 shard.named.insert(request.group.clone());
             }
             match (verified, shard) {
-                // Clients retry this without looking for another coordinator.
+                // Report a network error as loading, which clients retry without looking for another coordinator.
                 (Err(ErrorCode::NetworkException), _) => Err(ErrorCode::CoordinatorLoadInProgress),
                 (Err(error), _) => Err(client_error(error)),
                 (Ok(_), None) => Err(ErrorCode::NotCoordinator),

@@ -58,7 +58,7 @@ pub(super) struct Shard {
     /// The quirk `group-load-partial-state`.
     serves_while_loading: bool,
     next_expiry_check: Instant,
-    /// Group timers do not fire before this time, because the records of the last one could not be appended.
+    /// Group timers do not fire before this time. Set after the records of a timer could not be appended.
     paused_until: Option<Instant>,
 }
 
@@ -157,7 +157,8 @@ impl Shard {
             }
             Request::OffsetDelete(body) => {
                 let decision = self.delete_offsets(host.topics, reply_to, &body);
-                // OffsetDelete does not involve the members, so a failed append must not start a rebalance.
+                // Not `execute`: its recovery from a failed append may start a rebalance, and OffsetDelete affects no
+                // members.
                 self.try_execute(ctx, host, decision);
             }
             request => {
@@ -385,8 +386,8 @@ impl coordinator::Shard for Shard {
         match (waiter, outcome) {
             (Waiter::Reply(reply), Ok(())) => reply.send(ctx),
             (Waiter::Reply(reply), Err(error @ ErrorCode::RequestTimedOut)) if is_old(host.config) => {
-                // The old coordinator caches only acknowledged commits. The records stay in the log, and take effect at
-                // the next load.
+                // Undo the commit in memory, since the old coordinator caches only acknowledged commits. The records
+                // stay in the log, and take effect at the next load.
                 if let Some(OffsetAccess::Committed(records)) = &reply.access {
                     self.offsets.revert(records.clone());
                 }

@@ -192,7 +192,7 @@ pub(super) fn finish(
         .iter()
         .filter_map(|(partition, outcome)| Some((*partition, *outcome.as_ref().err()?)));
     let failures: SortedMap<TopicPartition, ErrorCode> = failures.collect();
-    // After any failure, the next heartbeat initializes all the partitions again.
+    // If any partition failed, none counts as initialized, so the next heartbeat initializes them all again.
     let end_initializing = |stored: &mut StoredSharePartitions| {
         stored
             .initializing

@@ -89,7 +89,7 @@ impl ShareGroup {
         } else {
             (self.target_epoch(), self.targets.get(id).cloned().unwrap_or_default())
         };
-        // The target may be older than the subscription.
+        // The target may be older than the subscription, so drop the topics that are no longer subscribed.
         let subscribed_ids = topic_ids(&member, topics);
         partitions.retain(|partition| subscribed_ids.contains(&partition.topic));
         let next = StoredShareAssignment {
@@ -214,7 +214,8 @@ impl ShareGroup {
         let mut operations = Vec::new();
         for partition in partitions {
             stored.begin_initializing(partition);
-            // All records of an added partition are newer than the subscription, so none may be skipped.
+            // A partition added to a known topic starts at offset 0, since all its records are newer than the
+            // subscription.
             let is_added = known.contains(&partition.topic) && !heartbeat.quirks.added_partition_starts_at_end;
             let start_offset = is_added.then_some(Offset::ZERO);
             operations.push((partition, Operation::Initialize(StateEpoch(epoch.0), start_offset)));

@@ -1,8 +1,8 @@
 //! Cleaning individual batches (Kafka's `Cleaner.cleanInto` and `CleanedTransactionMetadata`).
 //!
 //! Aborted records are removed at once. A marker stays while any batch of its transaction does, even an empty one. The
-//! first pass that finds none sets the marker's delete horizon, so that a consumer that has read the records can still
-//! find their outcome.
+//! first pass that finds no such batch sets the marker's delete horizon. The marker stays until then, so that a
+//! consumer that has read the records can still find their outcome.
 
 use alloc::vec::Vec;
 use core::ops::Range;

@@ -126,7 +126,7 @@ impl Log {
         self.syncs.retain(|sync| !merged.contains(&sync.segment));
         self.open_indexes.clear();
         self.transactions.cleaned(group.base_offset..group.end, &group.batches);
-        // The tail still has the records that the cleaner removed.
+        // The tail cache still has the records that the cleaner removed.
         self.tail.drop_below(group.end);
         self.replacement = Some(Replacement {
             op: replaced,
@@ -261,15 +261,16 @@ impl Pass {
         if log.truncations != self.truncations || log.is_offline() {
             return Next::Nothing;
         }
-        // Retention has meanwhile deleted some segments of a group. Read the remaining ones again, because no later
-        // pass will know these keys.
+        // Retention has meanwhile deleted some segments of a group. Rebuild the groups from the remaining segments now,
+        // because a later pass would not know the keys that this pass has read.
         if self.full.iter().chain(&self.group).any(|group| !log.has_all(group)) {
             (self.full, self.group, self.next) = (None, None, Offset::ZERO);
         }
         if let Some(group) = self.full.take() {
             // A crash must not leave the old index with the new segment.
             if let Some(emptied) = log.empty_index(ctx, group.base_offset) {
-                // The segment must stay readable without its index, since a truncation may end the pass here.
+                // Restore the segment's batch entries in memory: a truncation may end the pass here, with the index
+                // emptied.
                 let first = log.segment_of(group.base_offset);
                 let segment = &mut log.segments[first];
                 if segment.forgotten.take().is_some() {

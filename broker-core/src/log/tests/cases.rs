@@ -439,7 +439,7 @@ fn check_lookups_by_timestamp(segment_bytes: u64) {
     assert_eq!(rig.log.batch_since(Timestamp(301), Offset(0), Offset(8)), None);
 }
 
-/// Three segments of two batches of two records: 0, 4 and 8.
+/// The log has three segments, at offsets 0, 4 and 8. Each has two batches of two records.
 #[test]
 fn a_cut_removes_segments_and_cuts_one() {
     let size = batch(2, 1).size();

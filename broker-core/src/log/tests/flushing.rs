@@ -90,7 +90,7 @@ fn a_sync_from_before_a_cut() {
     assert_eq!(rig.log.flushed_end(), Offset(2));
     assert!(rig.lead(&batch(1, 2), 1).is_ok());
     assert!(rig.lead(&batch(1, 2), 1).is_ok());
-    // The stale sync of the old offset 3 completes, then that of the new segment. The truncation still needs its own.
+    // The stale sync of the old offset 3 completes, then that of the new segment. The truncation is not synced yet.
     assert_eq!(rig.complete_sync(0), DiskProgress::Nothing);
     assert_eq!(rig.complete_sync(0), DiskProgress::Nothing);
     assert_eq!(rig.log.flushed_end(), Offset(2));

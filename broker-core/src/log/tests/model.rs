@@ -453,7 +453,7 @@ fn check(rig: &Rig, model: &Model) -> Result<(), TestCaseError> {
         if segment.forgotten.is_none() {
             let timestamps = segment.batches.iter().map(|entry| entry.max_timestamp);
             prop_assert_eq!(segment.max_timestamp, timestamps.max().unwrap_or(Timestamp::NONE));
-            // A segment may exceed its size limit after a truncation, because it cannot roll until that is durable.
+            // A truncated segment may exceed its size limit, because it cannot roll until the truncation is durable.
             let holds_cut = |event: &Event| matches!(event, Event::Truncated(cut) if (segment.base_offset..segment.end).contains(&cut.to));
             prop_assert!(
                 segment.size <= rig.config.segment_bytes

@@ -348,8 +348,8 @@ fn whole_segments_go_below_the_start() {
     }
 }
 
-/// The old end of a truncated file may come back after a power loss, and the flushed segments after it would then not
-/// continue it.
+/// A power loss may undo a truncation that is not durable. The flushed segments after the truncated one would then no
+/// longer start where it ends.
 #[test]
 fn a_segment_whose_cut_is_not_durable_stays() {
     let mut rig = Rig::new(LogConfig {

@@ -260,7 +260,8 @@ fn producer_state_and_last_stable_offset_behave_as_in_kafka() {
     }
 }
 
-/// Otherwise a waiting fetch would not be woken when the last stable offset moves into a segment that only its index describes.
+/// If these batches were described only by their segment's index, a waiting fetch would not be woken when the last
+/// stable offset moves into that segment.
 #[test]
 fn the_batches_around_the_last_stable_offset_stay_in_memory() {
     let size = batch(1, 1).size();

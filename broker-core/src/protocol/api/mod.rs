@@ -34,7 +34,6 @@ macro_rules! held {
 
 macro_rules! api {
     ($($(#[$doc:meta])* $name:ident($request:ident $(in $pointer:ident)?, $response:ident);)*) => {
-        /// A request of any API.
         #[derive(Clone, Debug, Hash)]
         pub enum Request {
             $($(#[$doc])* $name(held!($request $(in $pointer)?)),)*
@@ -42,7 +41,6 @@ macro_rules! api {
             VersionedTxnMarkers(WriteTxnMarkersRequest, Vec<TransactionVersion>),
         }
 
-        /// A response of any API.
         #[derive(Clone, Debug, Hash)]
         pub enum Response { $($(#[$doc])* $name($response),)* }
 

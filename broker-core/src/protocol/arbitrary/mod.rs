@@ -333,8 +333,8 @@ impl Arbitrary<'_> {
         }
     }
 
-    /// A random client request or, if `peers` is set, possibly a request between brokers and controllers. Nodes trust
-    /// what a replica reports about its own log, so no generated voter claims records that it does not have.
+    /// A random client request or, if `peers` is set, possibly a request between brokers and controllers. No generated
+    /// request claims that a voter has records that it lacks, because nodes trust what a replica reports about its log.
     pub fn request(&mut self, peers: bool) -> Request {
         if self.0.chance(0.05) {
             return self.share_session_request();

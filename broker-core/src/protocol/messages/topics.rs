@@ -81,7 +81,6 @@ fn authorize_description(access: &mut dyn Access, name: &TopicName, may_create: 
     Ok(())
 }
 
-/// A topic in a [`MetadataResponse`].
 #[derive(Clone, Debug, Hash)]
 pub struct MetadataTopic {
     pub name: TopicName,
@@ -93,7 +92,6 @@ pub struct MetadataTopic {
     pub partitions: Vec<MetadataPartition>,
 }
 
-/// A partition in a [`MetadataTopic`].
 #[derive(Clone, Debug, Hash)]
 pub struct MetadataPartition {
     pub index: PartitionIndex,

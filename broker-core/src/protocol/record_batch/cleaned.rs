@@ -103,8 +103,8 @@ impl RecordBatch {
         })
     }
 
-    /// The part of this placeholder that starts at `from`, for a log that ends there. `None` unless the batch is a
-    /// placeholder and `from` is strictly inside it.
+    /// The part of this placeholder that starts at `from`, to append to a log whose end offset is `from`. `None` unless
+    /// the batch is a placeholder and `from` is strictly inside it.
     #[inline]
     pub fn beginning_at(&self, from: Offset) -> Option<RecordBatch> {
         let is_within = self.base_offset() < from && from < self.next_offset();

@@ -51,7 +51,8 @@ impl Compacted {
         Ok(())
     }
 
-    /// Offsets decide which record is the latest, not the order of the markers.
+    /// Applies a committed record, and drops the pending records of its key at lower offsets: offsets decide which
+    /// record is the latest, not the order of the markers.
     fn commit(&mut self, key: Bytes, offset: Offset, value: Option<Bytes>) {
         self.pending.retain(|(of, _), (at, _)| *of != key || *at > offset);
         match value {

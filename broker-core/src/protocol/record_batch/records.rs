@@ -30,7 +30,6 @@ pub struct RecordView<'a> {
     pub headers: Vec<Header>,
 }
 
-/// A header of a record.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct Header {
     /// The header's key, in UTF-8.

@@ -90,7 +90,7 @@ fn an_idle_quorum_stays_as_it_is() {
     assert_eq!(cluster.quorum(leader_of(&cluster)).epoch(), epoch);
 }
 
-/// Such a voter has lost its votes and acknowledged entries. Counting it would let two majorities disagree.
+/// A voter on a new disk has lost its votes and acknowledged entries. Counting it would let two majorities disagree.
 #[test]
 fn a_voter_on_a_new_disk_observes() {
     for seed in 0..10 {
@@ -319,8 +319,8 @@ fn an_entry_of_an_old_epoch_commits_only_under_a_new_one() {
     cluster.start(other);
     cluster.run_until(30, Cluster::is_settled);
     assert_eq!(leader_of(&cluster), old, "only its log is long enough");
-    // The old entry and the new epoch's leader change are committed. `Rules` checks that the first waited for the
-    // second.
+    // The old entry and the new epoch's leader change are committed. `Rules` checks that the old entry was not
+    // committed before the leader change.
     assert_eq!(cluster.rules.committed_end(), offset.plus(2));
     assert_eq!(cluster.rules.committed_values().len(), 1);
 }

@@ -48,7 +48,7 @@ pub(super) struct Moved {
     pub log_end: bool,
     /// There is more for consumers to fetch, and produce requests may be complete.
     pub high_watermark: bool,
-    /// The log's ackable end has advanced, so `acks=1` produce requests may be complete.
+    /// [`Log::ackable_end`] has advanced, so `acks=1` produce requests may be complete.
     pub ackable: bool,
     /// The leader has recorded a new ISR proposal.
     pub isr_proposed: bool,
@@ -108,7 +108,7 @@ impl Partition {
         self.high_watermark
     }
 
-    /// Every transaction that starts below this offset has ended with a committed marker.
+    /// Every transaction that starts below this offset has ended, and its marker is below the high watermark.
     #[inline]
     pub fn last_stable_offset(&self) -> Offset {
         let stable = self.log.last_stable_offset(self.high_watermark);
@@ -391,8 +391,7 @@ impl Partition {
             leader.propose(isr);
             self.trace_isr_proposed(ctx);
         }
-        // The high watermark may advance anyway, since the wait for a replica that was about to join may have timed
-        // out.
+        // Even without a proposal the high watermark may advance: it stops waiting for a joining replica that now lags.
         Moved {
             isr_proposed,
             ..self.advance_high_watermark(ctx, view)
@@ -500,8 +499,8 @@ impl Partition {
         leader_start: Offset,
     ) -> Option<FileRead> {
         let local_end = match self.log.end_offset_for(diverging.leader_epoch) {
-            // If this log lacks the leader's epoch, this is the end of the largest lower epoch. The next fetch then
-            // checks again.
+            // If this log lacks the epoch that the leader reported, `local` is the end of the largest lower epoch. The
+            // next fetch then checks for divergence again.
             Some(local) => local.end_offset,
             None => self.log.log_start_offset(),
         };
@@ -531,8 +530,9 @@ impl Partition {
     }
 
     fn truncate(&mut self, ctx: &mut Context<'_>, to: Offset, cause: TruncationCause) -> Option<FileRead> {
-        // Only deleted records would remain, and those may diverge too. As in Kafka, the follower restarts at that
-        // offset without their epochs and producer state, and does not copy the leader's earlier records.
+        // Only records below the log start offset would remain, and those may diverge too. As in Kafka, the follower
+        // empties its log instead, forgets their epochs and producer state, and does not copy the leader's earlier
+        // records.
         let start = self.log.log_start_offset();
         if start > Offset::ZERO && self.log.end_after_truncation(to) <= start {
             self.restart_at(ctx, to.min(start));

@@ -65,7 +65,7 @@ fn send(config: &TopicConfig, batch: &RecordBatch) -> Result<RecordBatch, ErrorC
     }
 }
 
-/// Compression levels.
+/// The compression levels of the producer and of the broker, which show who compressed a batch.
 const PRODUCER: u8 = 9;
 const BROKER: u8 = 1;
 

@@ -569,8 +569,8 @@ fn respond_to_fetch(trio: &mut Trio, failed: Option<TopicPartition>) -> Vec<i32>
     requested.iter().map(|id| id.partition.0).collect()
 }
 
-/// After its backoff, a partition must be fetched again without help from a timer or a failed fetch, because a fetch
-/// for the other partitions is always in flight.
+/// After its backoff, a partition must rejoin the next fetch. No timer or failed fetch prompts that here, because a
+/// fetch for the other partitions is always in flight.
 #[test]
 fn a_partition_that_failed_is_asked_for_again_beside_busy_ones() {
     let mut trio = two_followed();
@@ -654,7 +654,7 @@ fn an_added_replica_backs_off_if_its_leader_has_not_heard_of_it() {
 
 #[test]
 fn a_leader_keeps_its_followers_offsets_when_a_move_bumps_the_epoch() {
-    // If the leader missed an epoch, another leader may have truncated the follower's log in it.
+    // If the leader missed an epoch, the follower may have truncated its log under that epoch's leader.
     for (missed_epochs, high_watermark) in [(0, 1), (1, 0)] {
         let mut trio = Trio::new(min_isr(2), Quirks::default());
         trio.cut.insert((3, 1));

@@ -95,8 +95,8 @@ impl SharePartition {
             self.overlook_first_batch(batches);
         }
         let selected = self.select(demand, batches, policy);
-        // Only a write moves the start offset past aborted records. As in Kafka 4.4, if they fill the window, nothing
-        // is left to acknowledge and the partition stalls permanently.
+        // Only a state write moves the start offset past aborted records. If they fill the window, nothing can be
+        // acknowledged, so no write happens and the partition stalls permanently, as in Kafka 4.4.
         for offsets in fetched.aborted {
             self.discard(offsets.clone(), RecordCause::Aborted);
         }
@@ -213,7 +213,7 @@ impl SharePartition {
             } else if policy.is_throttled(run) && !selection.is_throttled {
                 let halvings = run.delivery_count - policy.throttle_from() + 1;
                 let share = (batch_size >> halvings.min(63)).max(1);
-                // Kafka stops only when it hits this count exactly, so a limit that is already exceeded has no effect.
+                // Kafka stops only on selecting exactly `share` records, so `share` is ignored if already reached.
                 if share > selection.records {
                     limit = limit.min(share);
                 }

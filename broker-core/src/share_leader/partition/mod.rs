@@ -37,8 +37,8 @@ use window::{Run, Window};
 /// [`SharePartition::complete`]. After each call, it drains `take_changes` and `take_undeliverable`.
 pub(super) struct SharePartition {
     window: Window,
-    /// The members that held records when those records were deleted, each with the expiry of its last lock. Kafka
-    /// ignores their acknowledgements, and does not advance the start offset until these locks have ended.
+    /// The members that held locks on records when those were deleted from the log, each with the expiry of its last
+    /// lock. Kafka ignores their acknowledgements, and does not advance the start offset until these locks have ended.
     stranded: SortedMap<MemberId, Instant>,
     quirks: Quirks,
     changes: Vec<SharePartitionChange>,
@@ -112,7 +112,7 @@ impl SharePartition {
             self.undeliverable.push(Undeliverable {
                 offsets,
                 delivery_count: batch.delivery_count,
-                // The cause is not stored, so Kafka infers it.
+                // Whether the records were rejected is not stored, so Kafka infers it from the delivery count.
                 is_rejected: batch.delivery_count < policy.delivery_limit,
             });
         }
@@ -211,7 +211,7 @@ impl SharePartition {
     }
 
     fn roll_back(&mut self, now: Instant, offsets: Range<Offset>, policy: Policy) {
-        // Kafka writes no dead letter for a record whose last lock expired during a failed write.
+        // Kafka writes no dead letter for a record at the delivery limit whose lock expired during a failed write.
         let policy = Policy {
             has_dead_letters: false,
             ..policy

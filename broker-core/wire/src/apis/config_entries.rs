@@ -283,8 +283,8 @@ fn entry(setting: &Setting, value: &Value) -> Entry {
         .with_documentation(Some(text(setting.meaning)))
 }
 
-/// Normalizes a value as Kafka prints it after parsing. Covers only the types whose effective value in Trial may have
-/// lost information.
+/// Normalizes a configured value as Kafka prints it after parsing. Covers only booleans, integers and lists, whose
+/// parsed form in Trial may have lost information. `None` for other types.
 fn canonical(config_type: i8, value: &str) -> Option<StrBytes> {
     match config_type {
         BOOLEAN => Some(text(value.to_ascii_lowercase())),

@@ -83,8 +83,9 @@ pub(super) fn fetch(cx: Context<'_>, call: Call, request: kafka::FetchRequest) -
         session_id: request.session_id,
         epoch: request.session_epoch,
     };
-    // The core's fetch sessions hold topic ids, so they cannot track a topic name that does not exist yet. Such a
-    // session is declined or reported as evicted, which makes the client send its full partition list again.
+    // The core's fetch sessions hold topic ids, so they cannot track a topic name that does not exist yet. With such a
+    // name, a new session is declined and an existing one is reported as evicted, which makes the client send its full
+    // partition list again.
     if metadata.is_full() && !unknown.is_empty() {
         metadata.epoch = FetchMetadata::NONE.epoch;
     }
@@ -219,7 +220,8 @@ pub(super) fn list_offsets(
                 _ if counts[&(&topic.name, incoming.partition_index)] > 1 => Err(ErrorCode::InvalidRequest),
                 (0.., _) => Ok(OffsetSpec::AtTimestamp(Timestamp(incoming.timestamp))),
                 (-1, _) => Ok(OffsetSpec::Latest),
-                // All segments are local, so the search for the last tiered offset must find nothing.
+                // All segments are local, so -4 (earliest local) means earliest, and -5 (last tiered) must find
+                // nothing.
                 (-2, _) | (-4, 8..) => Ok(OffsetSpec::Earliest),
                 (-5, 9..) => Ok(OffsetSpec::AtTimestamp(Timestamp(i64::MAX))),
                 (-3, 7..) => Ok(OffsetSpec::MaxTimestamp),

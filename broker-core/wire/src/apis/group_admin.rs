@@ -14,7 +14,7 @@ use kafka_protocol::protocol::StrBytes;
 use super::convert::{by_topic, dedup, error_text, text, uuid};
 use crate::plan::{Call, Context, MAX_KEYS, Plan, Refusal};
 
-/// The core does not know where a client connects from.
+/// The host reported for every member, because the core does not know where a client connects from.
 pub(super) const CLIENT_HOST: &str = "/127.0.0.1";
 
 pub(super) fn list(_: Context<'_>, _: Call, incoming: kafka::ListGroupsRequest) -> Plan<kafka::ListGroupsResponse> {
@@ -66,7 +66,7 @@ fn describe(groups: &mut Vec<GroupId>) -> Vec<core::DescribeGroupsRequest> {
 /// other protocol as not found.
 fn of_protocol(reply: core::DescribeGroupsResponse, is_consumer: bool) -> Result<GroupDescription, ErrorCode> {
     let group = match reply.group {
-        // Only the description of a consumer group depends on the ACLs of topics.
+        // Only describing a consumer-protocol group checks topic ACLs, so this group is not a classic one.
         Err(ErrorCode::TopicAuthorizationFailed) if !is_consumer => return Err(ErrorCode::GroupIdNotFound),
         group => *group?,
     };

@@ -126,7 +126,7 @@ fn joined(
     protocol_type: &str,
     mut reply: core::JoinGroupResponse,
 ) -> kafka::JoinGroupResponse {
-    // Versions before 9 lack `skip_assignment`, so hide from the member that it is the leader (KIP-814).
+    // Before version 9 a leader cannot be told to skip assignment, so hide that it is the leader (KIP-814).
     if reply.skip_assignment && call.version < 9 {
         (reply.skip_assignment, reply.leader, reply.members) = (false, None, Vec::new());
     }
@@ -204,7 +204,7 @@ pub(super) fn leave(_: Context<'_>, call: Call, incoming: kafka::LeaveGroupReque
         _ => vec![MemberIdentity::default().with_member_id(incoming.member_id)],
     };
     let group = GroupId::from(incoming.group_id.as_str());
-    // Send a placeholder if there are no members, so that the request still fails at the wrong coordinator.
+    // With no members, send a placeholder, so that a broker that is not the coordinator still returns an error.
     let placeholder = members.is_empty().then(MemberIdentity::default);
     let requests = members
         .iter()

@@ -269,10 +269,11 @@ fn offer(cx: Context<'_>, error: ErrorCode) -> kafka::ApiVersionsResponse {
     let offered = offered.filter_map(|&(key, ..)| {
         let (min, max) = served_versions(release, key)?.into_inner();
         let min = match key.try_into().ok()? {
-            // Kafka offers Produce from version 0 and refuses 0 to 2, because librdkafka would not compress otherwise.
+            // Kafka refuses Produce versions 0 to 2, but still lists them, because librdkafka would not compress
+            // otherwise.
             ApiKey::Produce => 0,
-            // Clients also infer broker features from the Fetch range. A client that needs an old record format gets a
-            // clear error.
+            // Clients infer broker features from the Fetch range too, so list it from version 0. A client that really
+            // sends a version with an old record format gets a clear error.
             ApiKey::Fetch if !release.has(Difference::OldApiVersionsRemoved) => 0,
             _ => min,
         };

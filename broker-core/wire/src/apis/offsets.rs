@@ -170,7 +170,7 @@ fn group_offsets(
     let denied = reply.denied.iter();
     let stored = stored.chain(denied.map(|id| (*id, Err(ErrorCode::TopicAuthorizationFailed))));
     let topics = match layout {
-        // Version 1 has no top-level error code.
+        // From version 2 on, a group's error is reported only at the top level. Version 1 has no such field.
         _ if !reply.error.is_ok() && call.version > 1 => Vec::new(),
         Some(layout) => layout.fill(
             stored,

@@ -51,8 +51,8 @@ pub(super) fn create(
         _ => None,
     };
     let new_topics: Vec<_> = incoming.topics.iter().map(|topic| new_topic(cx, topic)).collect();
-    // Errors about a topic's name take precedence. To get them from the core without creating anything, send an invalid
-    // topic with 0 replicas.
+    // Errors about a topic's name take precedence over those of `new_topic`. To get them from the core without creating
+    // anything, send each topic that `new_topic` rejected with a replication factor of 0.
     let sent = incoming
         .topics
         .iter()

@@ -13,7 +13,7 @@ fn raw<Q: Request + Default>(version: i16, body: &[u8]) -> Bytes {
     [&full[..header], body].concat().into()
 }
 
-/// Without the probe, decoding these frames would allocate hundreds of gigabytes and abort.
+/// Without the length check in `bounded`, decoding these frames would allocate hundreds of gigabytes and abort.
 #[test]
 fn an_array_that_claims_a_huge_length_is_malformed() {
     let mut host = Host::new();
@@ -50,7 +50,7 @@ fn a_boolean_may_be_any_byte_and_hides_no_length() {
 #[test]
 fn long_byte_strings_pass_and_long_strings_do_not() {
     let (mut host, mut names) = Host::populated();
-    // With the batch overhead, these sizes straddle the cap.
+    // With the batch overhead, these sizes straddle the cap that `bounded` puts on lengths.
     for size in (MAX_FIELDS - 80..MAX_FIELDS - 68).chain([1_000_000]) {
         for version in [8, 9] {
             let records = batch(&[&vec![1; size]]).bytes().clone();

@@ -168,8 +168,8 @@ fn every_version_passes_on_the_errors_of_the_broker() {
             let sample = names.sample(api, version);
             let outcome = host.canned(sample.frame.clone(), |request| request.error_response(error));
             let shown = debug_text((api, version), &sample, outcome);
-            // These APIs send the core a Metadata request that names no topic, and its response can only report errors
-            // per topic.
+            // These APIs lose the error: they send the core a Metadata request that names no topic, and a Metadata
+            // response can only report errors per topic.
             let is_lost = matches!(api, ApiKey::DescribeCluster | ApiKey::ListConfigResources);
             let expected = Vec::from_iter((!is_lost).then_some(error as i16));
             assert_eq!(errors(&shown), expected, "{api:?} {version}: {shown}");

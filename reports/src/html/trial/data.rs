@@ -240,8 +240,8 @@ impl<'a> Data<'a> {
     }
 }
 
-/// Reads a trial's diagnosis. Drops a `why` that describes the shrunk trial, since its times do not apply to this
-/// trial.
+/// Reads a trial's diagnosis. Drops a `trial why` result that describes the shrunk trial, since its times do not apply
+/// to this trial.
 fn own_diagnosis(trial: &Trial<'_>) -> Result<Option<Diagnosis>, Error> {
     let read = |folder: &Path| read_json::<Diagnosis>(&folder.join(diagnosis::FILE), diagnosis::FORMAT);
     let Some(mut found) = read(trial.folder)? else {

@@ -49,7 +49,7 @@ impl Curve {
         }
     }
 
-    /// The rate under normal conditions, which determines clipping. 0 for lag, which is never clipped.
+    /// The rate under normal conditions, which sets the height at which spikes are clipped. 0 for lag, which never is.
     fn normal_rate(self, trial: &Curves) -> f64 {
         match self {
             Curve::Lag => 0.0,
@@ -295,7 +295,7 @@ fn band(trials: &[Curves], curve: Curve) -> Vec<Sample> {
         _ => smoothing::rates(curve.of(trial), trial.step_seconds),
     };
     let drawn = Vec::from_iter(trials.iter().map(drawn));
-    // Unless the run record itself had long buckets, the extremes were measured over half-second buckets.
+    // The min and max in `useful_range` were measured over 0.5 s each, unless the run record had longer buckets.
     let range = |(trial, rates): (&Curves, &Vec<f64>)| smoothing::range(&trial.useful_range, rates, 0.5);
     let ranges = Vec::from_iter(trials.iter().zip(&drawn).map(range));
     let mut times = Vec::new();

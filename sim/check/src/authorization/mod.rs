@@ -24,14 +24,14 @@ use requirements::{Requirement, on_cluster, requirement};
 pub(crate) struct AccessDecisions {
     /// When each ACL change was first applied by any node, keyed by its metadata offset.
     committed: SortedMap<Offset, At>,
-    /// Each ACL, with the values of [`Applied::end`] at which it exists.
+    /// Each ACL, with the range of metadata offsets ([`Applied::end`]) during which a node has it in effect.
     acls: Vec<(Acl, Range<Offset>)>,
     nodes: SortedMap<NodeId, Applied>,
     /// For each in-flight request, keyed by connection and request id: the server's applied offset when it was sent,
     /// and the permissions that it requires.
     open: SortedMap<(usize, RequestId), (Offset, Vec<Requirement>)>,
-    /// The served operations, which are judged at the next tick, since the checks may see a response before the grant
-    /// that preceded it.
+    /// The operations that servers performed. They are judged only at the next tick, because the checks may see a
+    /// response before the ACL change that permitted it.
     served: SortedSet<Served>,
 }
 
@@ -79,7 +79,7 @@ impl Rule for AccessDecisions {
     fn authorized_traffic(&mut self, ctx: &mut Context<'_>, model: &Model, link: Link, traffic: Traffic<'_>) {
         let Link { number, client, server } = link;
         let contract = &model.contract;
-        // The checks cannot see which user a connection authenticated as.
+        // Skip Kafka's internal user, and real clients that log in: the checks cannot see which user they log in as.
         if contract.user_of(client) == INTERNAL_USER || contract.has_logins && contract.real_clients.contains(&client) {
             return;
         }

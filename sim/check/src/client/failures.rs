@@ -226,8 +226,8 @@ impl Rule for FailedSends {
                 && self.was_revoked(&client, failures.last.time)
         };
         for (node, (ever, since_heal)) in model.sends.counts().iter().filter(|_| end.cut_off.is_none()) {
-            // A single failing transaction may occupy its producer for as long as the faults last. An abort also fails
-            // the records that were not sent yet.
+            // A few aborted transactions are not a finding: a single one may occupy its producer for as long as the
+            // faults last, and its abort also fails every record that was not sent yet.
             let transactions = || {
                 let all = model.transactions.begun.values();
                 all.filter(|of| of.node == *node && !of.sends.is_empty())
@@ -302,7 +302,8 @@ impl Rule for FailedSends {
     }
 }
 
-/// Whether the sends were out of sequence in their producer's first transaction since their topic was recreated.
+/// Whether the sends got OUT_OF_ORDER_SEQUENCE_NUMBER in the producer's first transaction since the topic was
+/// recreated.
 ///
 /// The previous transaction's marker goes to the new log, whose leader then expects sequence number 0. The producer
 /// recovers by aborting and bumping its epoch, so a second transaction must not fail in the same way.

@@ -118,7 +118,8 @@ fn wrong_lookup(
     let mut candidates = log.kept().iter().filter(|batch| batch.timestamp >= time);
     let has_it = |batch: Option<&Batch>| batch.is_some_and(|batch| (batch.base..batch.next).contains(&event.offset));
     let first = candidates.next();
-    // The first batch's newest record may be below the log start, or may have been removed by compaction.
+    // The first batch may have lost its matching record to a new log start or to compaction, so a later one can be
+    // right.
     let is_right = has_it(first) || first.is_some_and(|first| first.base < log.start) && has_it(candidates.next());
     let why = match first {
         _ if is_right || partition.is_cleaned => return None,

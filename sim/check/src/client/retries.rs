@@ -228,21 +228,21 @@ fn check_give_up(
     {
         return;
     }
-    // A restarted broker waits for its old session to expire, and the wait restarts with each controller change.
+    // Allow time for a restarted broker's old session to expire. That wait starts over with each new controller.
     let session = millis(config.broker_session_timeout_ms + 2 * config.broker_heartbeat_interval_ms);
     let recovery = slack::RECOVERY.max(session + slack::PROGRESS);
     let (scope, now) = (Scope::ServersAnd(producer), ctx.at.time);
     if !ctx.is_excused(scope, Excuses::AnyFault, now, now) {
         let budget = recovery.max(timeout / 2);
         let since = model.quorum.led_since().max(partition.guarantee.since.min(now));
-        // A throttle may have kept the ISR below its minimum.
+        // A replication throttle may have kept the ISR below its minimum, so count from when it last held a replica.
         let held = partition
             .replicas
             .iter()
             .filter_map(|replica| model.limits.last_held(partition.id, replica.node));
         let since = held
             .filter(|time| partition.had_small_isr_since(*time))
-            // While a client is connecting to one broker, it requests no metadata from others.
+            // Also count from the last hanging connection attempt, during which the client requests no metadata.
             .chain(last_stale_connect)
             .fold(since, SimTime::max);
         if ctx.is_overdue(Deadline::new(scope, Excuses::AnyFault, since, budget).without_slack()) {
@@ -266,15 +266,15 @@ fn check_give_up(
         }
         return;
     }
-    // From here on, some brokers are down. Without a controller, a broker cannot allocate producer ids.
+    // From here on, a fault is active. Without a controller, a broker cannot allocate the id that a producer needs.
     if client.is_some_and(|client| client.denied_id_by.is_some()) && !model.quorum.works(ctx.nodes, now) {
         return;
     }
-    // A transactional batch also waits for its coordinator, and for the previous transaction's markers.
+    // Do not judge a transactional batch: it also waits for its coordinator and the previous transaction's markers.
     if model.wire.clients.is_transactional(producer) {
         return;
     }
-    // Requests wait behind those for other partitions of the same leader.
+    // Requests queue behind those for the leader's other partitions, so all of those must have been available too.
     let stale = model
         .wire
         .clients

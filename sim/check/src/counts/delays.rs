@@ -52,7 +52,7 @@ pub struct Second {
     pub longest_delay: Option<u64>,
 }
 
-/// Records that were never done, or whose first attempt failed.
+/// Records that were never done, or whose first attempt failed, with the same due time and outcome.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct Interruption {
     pub due: SimTime,
@@ -84,7 +84,7 @@ row!(
     }
 );
 
-/// How many records of an objective's period were done, and how many of them in time.
+/// How many of the records due in an [`Objective`]'s period were done, and how many within its time limit.
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
 pub struct Attainment {
     pub done: u64,

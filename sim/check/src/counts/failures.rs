@@ -48,7 +48,7 @@ impl Failures {
         let cause = match partition {
             None if error == ErrorCode::UnknownServerError => Cause::ProducerStopped,
             _ if !is_retriable(error) || keeps_topic_id => Cause::NotRetriable,
-            // A record that does not fit into the buffer enters the history at the moment it fails.
+            // A send that fails at the instant it begins did not fit into the producer's buffer.
             None if error == ErrorCode::RequestTimedOut && send.invoked.time == at.time => Cause::QueueFull,
             Some(partition) if self.exhausted.contains(&(node, partition)) => Cause::OutOfRetries,
             _ if library == Library::Sarama => Cause::NoLeader,

@@ -31,8 +31,8 @@ pub(crate) struct Readers {
     /// The work of each consumer group, indexed by [`Group::index`].
     groups: Vec<Work>,
     share_groups: SortedMap<GroupId, Work>,
-    /// The records that each group left out. Keyed by id and not by index, because a group may start after its first
-    /// records were forgotten.
+    /// The records that each group did not process. Keyed by id and not by index, because a group may start (and get
+    /// its index) only after the model has dropped its first records to save memory.
     omissions: SortedMap<GroupId, Omissions>,
     /// The work of consumers without a group, indexed like `Contract::consumers`.
     consumers: Vec<Work>,
@@ -320,7 +320,8 @@ impl Readers {
             work.repeated.remove(uid);
         }
         let has_passed = |uid: Uid, log: &Partition, offset: Offset| {
-            // A position from a deleted topic can put a group at the end of the new log before it has processed anything.
+            // An offset kept from a deleted topic can put a group at the end of the new log, past records that it never
+            // read.
             let owner = group.owners.owner(nodes, log.id);
             let next = owner.and_then(|owner| model.reads.find(owner, log.index)?.next());
             let is_at_end = next == Some(log.committed_log.end()) && group.position(log.id) > Some(offset);
@@ -340,7 +341,7 @@ impl Readers {
             let was_seeked_past = progress.was_jumped(offset) && !model.has_reused_offsets(log);
             let awaits_reset = model.positions.of(&group.id, log.id) <= offset && !was_seeked_past;
             let is_behind = offset < progress.frontier() && !awaits_reset;
-            // A worker that commits first may still be busy with the record.
+            // A worker that commits before processing may still be busy with the record.
             let may_be_in_progress = !is_drained && flags.has(Flags::COMMITTED_EARLY);
             flags.is_finished() || !may_be_in_progress && (is_behind || is_deleted(log, offset))
         };

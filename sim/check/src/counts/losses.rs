@@ -26,7 +26,7 @@ pub(super) fn cause_of_loss(model: &Model, nodes: &Nodes, send: Send, ack: Ack) 
     let partition = &model.partitions[index];
     let version = &partition.committed_log.lost_versions[version];
     let cause = version.cause(offset);
-    // The topic's current `min.insync.replicas` does not apply to a commit from before its config last changed.
+    // If the topic's config changed after the commit, its current `min.insync.replicas` cannot be blamed for the loss.
     let commit = version.commit(offset);
     let Some(commit) = commit.filter(|commit| partition.guarantee.since <= commit.at.time) else {
         return cause;

@@ -156,8 +156,8 @@ impl Timing {
         end: SimTime,
     ) {
         if record_outcome != RecordOutcome::Withdrawn {
-            // A record that was deleted after an attempt was rolled back still counts as unread. The deletion of a
-            // retry does not make its original unread.
+            // A record whose attempt was rolled back, and which was then deleted, counts as never attempted. A retried
+            // record counts as attempted even if its retry copy was deleted.
             let is_deletion = |cause| matches!(cause, Cause::Retention | Cause::DeleteRecords | Cause::TopicDeleted);
             let was_unread = causes.clone().any(is_deletion) && !self.retried.contains_key(&send.uid);
             let interruption = Interruption {

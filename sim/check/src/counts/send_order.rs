@@ -17,7 +17,7 @@ use crate::model::indexes::Indexer;
 use crate::model::uid_set::RecordsByCause;
 use crate::model::{Model, get_or_grow};
 
-/// The separator between a key and its salt.
+/// The separator between a key and its salt, a suffix that spreads a hot key over several partitions.
 const SEPARATOR: u8 = b'#';
 
 /// The producers whose send order the log may not preserve. Other producers are not tracked.
@@ -105,8 +105,8 @@ impl Sender {
         }
     }
 
-    /// Why this producer and `other` may send the same key to different partitions. An increased partition count is
-    /// left to the retry-key-order check.
+    /// Why this producer and `other` may send the same key to different partitions. Keys that move because partitions
+    /// were added are reported by the retry-key-order check instead.
     fn cause_of_split(self, other: Sender) -> Option<Cause> {
         if self.partitioner.is_none() || other.partitioner.is_none() {
             Some(Cause::KeysIgnored)

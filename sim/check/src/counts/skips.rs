@@ -84,7 +84,7 @@ impl Omissions {
         next_unhandled: Option<Offset>,
     ) {
         let cause = match (event.cause, policy) {
-            // A group's seeks are tracked with its progress instead.
+            // Only for consumers without a group. A group's seeks are recorded in its `Progress` instead.
             (ResetCause::Seek, _) if next_unhandled.is_none() => Cause::Seek,
             (ResetCause::NoPosition, AutoOffsetReset::Latest) => Cause::StartedAtLatest,
             (ResetCause::OutOfRange, AutoOffsetReset::Latest) => Cause::ResetToLatest,
@@ -197,7 +197,7 @@ impl<'a> Skips<'a> {
             if (is_begun || stale_position.is_none()) && group.commits_on_delivery(self.model, log.id, offset) {
                 return Some(Cause::BackgroundCommit);
             }
-            // The commit of a stale position covers unprocessed records too.
+            // Committing a stale position also looks like an early commit, so blame it unless the workers commit early.
             let mut workers = self.model.groups.workers.of_group(&group.id);
             let commits_early =
                 workers.any(|workers| matches!(workers.commit, CommitMode::Before | CommitMode::AsyncPool { .. }));

@@ -194,7 +194,7 @@ impl Topics {
                 .is_some_and(|(index, _)| model.partitions[index].deleted.is_some())
         };
         let is_kept = is_stored || is_deleted() || removed_before_loss(model, send.uid).is_some();
-        // When judging from the wire, a failed request does not matter if its record is in the log.
+        // For a trial judged from the wire, a record that is in the log counts as written even if its request failed.
         let record_outcome = if is_stored && model.contract.is_from_wire && outcome != SendOutcome::Acknowledged {
             RecordOutcome::Written
         } else {
@@ -232,8 +232,8 @@ impl Topics {
         });
     }
 
-    /// Marks counts as inexact if a record's last known attempt failed: it may have been retried with a new timestamp,
-    /// and so look like another record.
+    /// Marks counts as inexact if a record's last known attempt failed: the producer may have retried it with a new
+    /// timestamp, and the retry then looks like a different record.
     fn note_hidden_retries(&mut self, model: &Model) {
         let mut acknowledged = UidSet::default();
         for send in model.sends.sends.values() {
@@ -264,15 +264,16 @@ impl Topics {
 }
 
 fn without_records() -> Topic {
-    let mut topic = Topic::default();
-    topic.acknowledged = Amount::exact(0);
-    topic.failed = Amount::exact(0);
-    topic.not_sent = Amount::exact(0);
-    topic.aborted = Amount::exact(0);
-    topic.lost = Amount::exact(0);
-    topic.duplicated = Amount::exact(0);
-    topic.reordered = Amount::exact(0);
-    topic
+    Topic {
+        acknowledged: Amount::exact(0),
+        failed: Amount::exact(0),
+        not_sent: Amount::exact(0),
+        aborted: Amount::exact(0),
+        lost: Amount::exact(0),
+        duplicated: Amount::exact(0),
+        reordered: Amount::exact(0),
+        ..Topic::default()
+    }
 }
 
 #[inline]
@@ -280,8 +281,8 @@ fn first_attempt(model: &Model, uid: Uid) -> Uid {
     model.external.sends.repeats.get(&uid).copied().unwrap_or(uid)
 }
 
-/// Whether two different producers in one real process sent these records. A single producer changes its connection
-/// only after a failure.
+/// Whether two different producers in one real process sent these records. That is assumed if the connections differ
+/// although the earlier send succeeded, since a single producer reconnects only after a failure.
 fn are_concurrent(model: &Model, earlier: Uid, later: Uid) -> bool {
     let connection = |uid| model.external.sends.batch_of(uid).link.number;
     model.contract.is_from_wire

@@ -56,7 +56,7 @@ impl Work {
     /// Returns whether the record was processed for the first time.
     #[inline]
     pub fn add(&mut self, model: &Model, at: At, uid: Uid, markers: &mut Markers) -> bool {
-        // A corrupt value reads as an arbitrary uid.
+        // A corrupt record may decode to any uid, so ignore one that was never sent.
         if uid >= model.sends.next_uid() {
             return false;
         }
@@ -84,7 +84,7 @@ impl Work {
         let is_counted = |uid| by_key.is_some_and(|late| late.contains(uid));
         let by_send = self.send_order.late.iter().filter(|(uid, _)| !is_counted(*uid));
         for (uid, cause) in by_key.into_iter().flat_map(RecordsByCause::iter).chain(by_send) {
-            // An aborted transaction may have undone the work.
+            // Skip records whose processing was undone by an aborted transaction.
             if self.processed.contains(uid) {
                 counts.out_of_order.records += 1;
                 counts.causes.add(Count::OutOfOrder, cause, 1);
@@ -109,14 +109,16 @@ impl Work {
         is_over: &dyn Fn(Uid, &Partition, Offset) -> bool,
     ) -> record_counts::Group {
         let model = trial.model;
-        let mut counts = record_counts::Group::default();
-        counts.processed = Amount::exact(self.processed.len());
-        counts.repeated = Amount::exact(self.repeated.len());
-        counts.skipped = Amount::exact(0);
-        counts.dead_lettered = Amount::exact(0);
-        counts.remaining = Amount::exact(0);
-        counts.out_of_order = Amount::exact(0);
-        // Every forgotten record has been deleted, so one that is still unprocessed never will be processed.
+        let mut counts = record_counts::Group {
+            processed: Amount::exact(self.processed.len()),
+            repeated: Amount::exact(self.repeated.len()),
+            skipped: Amount::exact(0),
+            dead_lettered: Amount::exact(0),
+            remaining: Amount::exact(0),
+            out_of_order: Amount::exact(0),
+            ..record_counts::Group::default()
+        };
+        // The model drops a record only after its deletion from the log, so an unprocessed one never will be processed.
         for due @ (send, _) in inputs.omissions.forgotten_sends.iter() {
             if model.sends.has_forgotten(send.uid)
                 && !self.processed.contains(send.uid)
@@ -146,8 +148,7 @@ impl Work {
                 None => removed_before_loss(model, send.uid),
             };
             let mut causes = [None; 2];
-            // A compacted record still counts as offered if the reader forwarded or dropped it before compaction
-            // removed it.
+            // A compacted record still counts as the reader's input if it was forwarded or dropped before its removal.
             let was_offered = record.is_some_and(|record| {
                 record.is_for_programs(inputs.isolation)
                     || record.is_removed && (forwarded.is_some() || skips.has_dropped(inputs.omissions, send))

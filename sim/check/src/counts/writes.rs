@@ -13,7 +13,7 @@ use crate::model::locate::LocatedBatch;
 use crate::model::sends::Send;
 use crate::model::{Model, get_or_grow};
 
-/// Losses that are further apart than this belong to different stalls.
+/// Acknowledged records that were never committed belong to one stall unless their acks are further apart than this.
 const IDLE: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
@@ -24,7 +24,7 @@ pub(crate) struct Writes {
     extra_copies: Vec<Steps>,
     /// The periods in which records were acknowledged but not committed, as (topic, start, end).
     stalls: Vec<(u32, SimTime, SimTime)>,
-    /// By partition: the index of the stall that its next loss would extend.
+    /// By partition: the index in `stalls` of the stall that its next acknowledged but uncommitted record would extend.
     losing: BTreeMap<usize, usize>,
     /// The records that were not written, each with the cause of its loss or failure.
     pub unwritten: BTreeMap<Uid, (RecordOutcome, Option<Cause>)>,

@@ -20,8 +20,8 @@ pub(crate) enum Scope {
 
 /// The disturbances that excuse a delay for as long as they last.
 ///
-/// For [`Excuses::AnyFault`] and later variants, a disturbance that is not covered still restarts the budget when it
-/// begins and when it ends, to give the cluster time to adapt.
+/// For [`Excuses::AnyFault`] and later variants, a disturbance that is no excuse still restarts the deadline's budget
+/// when it begins and when it ends, to give the cluster time to adapt.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Excuses {
     /// The program does not call its client.
@@ -51,7 +51,7 @@ impl Excuses {
                 Effect::Disturbance => &[Io, AnyFault, Impairment, ImpairmentExceptPartitions],
                 Effect::WrongClock | Effect::WrongMetadata => &[AnyFault, Impairment, ImpairmentExceptPartitions],
                 Effect::Isolation => &[AnyFault, Impairment],
-                // An idle program's consumer keeps running in the background.
+                // An idle program is not `Downtime`, because its consumer keeps running in the background.
                 Effect::IdleProgram => &[IdleProgram, AnyFault],
             },
         };
@@ -71,7 +71,7 @@ impl Disturbances {
             };
             self.affects(disturbance.nodes.as_deref(), scope).then_some(restart)
         });
-        // The end of a backlog is known only roughly, so add slack. Deadlines for several nodes already have that much.
+        // The end of congestion is known only roughly, so add slack. Deadlines for several nodes already include it.
         let drained = self
             .congested_until(scope, now)
             .filter(|until| *until >= since)
@@ -83,8 +83,8 @@ impl Disturbances {
         restarts.chain(drained).chain(throttled).fold(since, SimTime::max)
     }
 
-    /// Whether any node had a fault or a backlog in the interval. A node that is down counts only at the moments when
-    /// it stops or starts.
+    /// Whether any node had a fault or was congested in the interval. A node that is down counts only at the moments
+    /// when it stops or starts.
     pub fn had_fault(&self, from: SimTime, until: SimTime) -> bool {
         self.congested_until(Scope::Everyone, until) >= Some(from)
             || self.during(from, until).any(|(disturbance, ended)| {
@@ -105,7 +105,7 @@ impl Disturbances {
     /// When the throttling of these nodes ends. Like a slow link, throttling excuses late I/O but not late timers.
     pub(super) fn throttled_until(&self, scope: Scope, excuses: Excuses, time: SimTime) -> Option<SimTime> {
         let is_client = |node: NodeId| node.0 >= FIRST_CLIENT && !self.brokers.contains(&node);
-        // A quota may also throttle the probe client, which `includes` treats as a server.
+        // `includes` treats the probe client as a server, but its throttling must not excuse the servers.
         let is_affected = |node: NodeId| match scope {
             Scope::Servers | Scope::ServersAnd(_) if is_client(node) => scope == Scope::ServersAnd(node),
             _ => self.includes(scope, node),

@@ -179,7 +179,7 @@ impl Context<'_> {
     }
 
     /// The possible error of the wall clock of `node` when it decided on its current action. After a pause or a disk
-    /// fault, that decision may be arbitrarily old.
+    /// fault, that decision may be arbitrarily old, so clock errors from the whole trial count.
     pub fn clock_error(&self, node: NodeId) -> ClockError {
         let (from, now) = (self.ago(slack::PROGRESS + slack::TICK), self.at.time);
         match self.nodes.clocks.error([node], SimTime(0), now) {

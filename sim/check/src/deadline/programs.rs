@@ -10,8 +10,8 @@ use crate::model::disturbances::Cause;
 use crate::model::{Context, Model};
 
 impl Context<'_> {
-    /// Whether a deadline has passed for the program of `node`. The program's peers and dependencies replace the
-    /// deadline's own nodes.
+    /// Whether a deadline has passed for the program of `node`. Faults on the program's peers and dependencies excuse a
+    /// delay; the deadline's own `scope` is ignored.
     pub fn is_program_overdue(&self, model: &Model, node: NodeId, deadline: Deadline) -> bool {
         let peers = model.peers_of(node);
         let dependencies = if model.contract.shows_exchanges {

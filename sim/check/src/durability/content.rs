@@ -94,7 +94,7 @@ fn check_record(ctx: &mut Context<'_>, location: RecordLocation<'_>, at: At, fin
     });
 }
 
-/// A batch's largest timestamp lies between the send of its last record and its commit.
+/// Checks that a batch's largest timestamp lies between the send of its last record and its commit.
 fn check_timestamp(
     ctx: &mut Context<'_>,
     location: RecordLocation<'_>,

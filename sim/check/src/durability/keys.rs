@@ -128,7 +128,7 @@ impl Rule for KeyPlacement {
 
 impl KeyPlacement {
     /// Checks a record that was partitioned without hashing its key. Only libraries that ignore keys by default are
-    /// reported, since the user may be unaware of it. A program that configures this has asked for it.
+    /// reported, since that may surprise the user. A program that is configured to ignore keys is not reported.
     #[cold]
     fn check_unhashed(
         &mut self,

@@ -98,7 +98,7 @@ pub(super) fn report(ctx: &mut Context<'_>, model: &Model, send: Send, ack: Ack,
 struct Loss<'a> {
     location: RecordLocation<'a>,
     append: Option<LeaderAppend>,
-    /// The partition's notes since the append. Earlier notes about this offset concern another record.
+    /// The partition's logged events (notes) since the append. Earlier ones about this offset concern another record.
     notes: Vec<&'a Note>,
     /// The note of the first leader that took over without the record.
     successor: Option<&'a Note>,
@@ -132,7 +132,7 @@ impl<'a> Loss<'a> {
     /// The events that removed the record from each log.
     fn removals(&self) -> impl Iterator<Item = &'a Note> {
         let notes = self.notes.iter().copied();
-        // A follower that truncates to match the record's own leader removes only other records at that offset.
+        // Ignore a follower that truncated to match this record's leader: it removed a different record at that offset.
         let is_of_others = |note: &Note| matches!((&note.what, self.append), (NoteKind::Truncated { epoch, .. }, Some(append)) if *epoch <= append.epoch);
         notes.filter(move |note| note.what.removes(self.location.offset) && !is_of_others(note))
     }

@@ -71,8 +71,8 @@ impl<'a> RecordLocation<'a> {
             .1
     }
 
-    /// The later of `at` and the record's commit. A finding that is dated too early would have its witness built only
-    /// to be dropped.
+    /// The later of `at` and the time of the record's commit. Only the earliest findings are kept, so one that is dated
+    /// too early would have its witness built and then be dropped.
     fn committed_or(&self, at: At) -> At {
         self.committed().map_or(at, |commit| commit.at.max(at))
     }

@@ -196,7 +196,7 @@ impl SendOrder {
         let is_idempotent = partition.committed_log.producer_at(location.offset).is_some();
         let node = sends.nodes[send.program as usize];
         let class = match is_idempotent {
-            // An attempt that found no leader leaves no trace other than the record's delay.
+            // An attempt that found no leader is not traced, so any fault during the send may have caused a retry.
             _ if Behaviour::RetriesIndependently.applies_to(sends.library_of(node))
                 && (may_be_retry
                     || ctx.is_excused(
@@ -287,8 +287,8 @@ fn lost_or_renumbered(
         .at;
     let since = other.and_then(|other| renumbered_since(partition, other, offset));
     let start = since.map_or(send.invoked, |since| since.min(send.invoked));
-    // A leader that loses a producer's batches also loses the state to detect duplicate or late ones. A loss after the
-    // append explains nothing, although the batch may be committed again once it has been restored.
+    // A leader that loses a producer's batches can no longer detect duplicate or late ones. Only a loss before this
+    // append is an excuse, so the period ends at the append and not at the commit, which may come after a loss.
     let append = partition.append_of_record(send.uid, offset, Some(committed));
     let lost = Harm::LostBatches.during(start.time, append.map_or(committed, |append| append.at).time);
     let producer = partition.committed_log.producer_at(offset);
@@ -338,8 +338,8 @@ pub(crate) fn forgotten_producer(
     }
 }
 
-/// When the leader of the first copy started appending, if the second copy has a different producer epoch. A producer
-/// learns of data loss only from the next leader, which may be after the send.
+/// If the batch at `second` has a different producer epoch than the one at `first`, when the leader of `first` began
+/// appending. The data loss that caused the new epoch may precede the send, as producers learn of it only later.
 fn renumbered_since(partition: &Partition, first: Offset, second: Offset) -> Option<At> {
     let [first, second] = [first, second].map(|offset| {
         partition

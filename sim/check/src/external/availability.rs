@@ -1,7 +1,7 @@
 //! An API that accepted a load's requests accepts them again after the faults have healed.
 //!
-//! A load whose last request failed keeps sending through most of `settle`, so that a service can show that it has
-//! recovered.
+//! A `[[requests]]` load whose last request failed keeps sending through most of `settle`, so that a service can show
+//! that it has recovered.
 
 use core::time::Duration;
 

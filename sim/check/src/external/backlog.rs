@@ -14,7 +14,7 @@ use crate::model::share::ShareGroup;
 use crate::model::{Model, Nodes, Partition};
 use crate::verdict::Weakness;
 
-/// The minimum time that a service gets to write what its source lists, even if `settle` is used up.
+/// The minimum time that a service gets to process inputs after its source was read, even if `settle` is used up.
 const AFTER_SOURCE: Duration = Duration::from_secs(10);
 /// How long a group may take to discover a new partition. Sarama refreshes its metadata every 10 minutes, and compares
 /// it with the assignment on another 10-minute timer.
@@ -53,7 +53,7 @@ pub(crate) fn waits(model: &Model, nodes: &Nodes, now: At) -> Vec<String> {
             (Some(Ok(read)), None) => {
                 !pipeline.open.is_empty() && (has_time || now.time.since(read.time) < AFTER_SOURCE)
             }
-            // A key's first result does not show that its later inputs are done.
+            // An aggregate's first output for a key does not show that the key's later inputs have been processed.
             _ if pipeline.spec.aggregate.is_some() => has_time && is_unread(model, pipeline),
             _ if pipeline.merges() && has_time && is_unread(model, pipeline) => true,
             _ => {
@@ -82,8 +82,8 @@ pub(crate) fn has_time(model: &Model, now: At) -> bool {
         && healed.is_none_or(|healed| now.time.since(healed.time) + slack::TIMER < model.contract.settle)
 }
 
-/// Whether an input partition has records that no program has received. Read positions are used because a service with
-/// a sink may store its offsets in the sink.
+/// Whether an input partition has records that no program has received. This uses fetch positions and not committed
+/// offsets, because a service with a sink may store its offsets in the sink instead of committing them.
 fn is_unread(model: &Model, pipeline: &PipelineState) -> bool {
     let mut sharing = pipeline.groups(model);
     sharing.retain(|group| model.shares.groups.contains_key(*group));
@@ -108,8 +108,7 @@ fn may_be_unknown(model: &Model, partition: &Partition, now: At) -> bool {
         && model.is_undiscovered(partition)
 }
 
-/// Whether any service is still running. Dependencies outlive the services at the end of a trial, but will not do their
-/// work.
+/// Whether any service is still running. Its dependencies, such as databases, run longer but consume no inputs.
 pub(crate) fn is_any_working(model: &Model, nodes: &Nodes) -> bool {
     let real = &model.contract.real_clients;
     real.is_empty() || !model.are_programs_stopping() && real.iter().any(|node| nodes.is_up(*node))
@@ -254,8 +253,8 @@ pub(super) fn uncommitted(model: &Model, nodes: &Nodes, is_selected: impl Fn(Nod
     claims.filter_map(task).collect()
 }
 
-/// The partitions in which more inputs are neither in the sink nor committed than the service usually handles at once.
-/// A client may keep fetching after its application has got stuck.
+/// The partitions with more outstanding inputs (neither in the sink nor committed) than the service usually handles at
+/// once. Fetches prove nothing, because a client may keep fetching after its application has got stuck.
 pub(super) fn unstored(model: &Model, nodes: &Nodes, pipeline: &PipelineState) -> Vec<Task> {
     let groups = pipeline.groups(model);
     let is_read = matches!(pipeline.sink, Some(Ok(_)));

@@ -46,7 +46,7 @@ impl Rule for Commits {
 
 fn check_delivered(ctx: &mut Context<'_>, model: &Model, group: &GroupId, id: TopicPartition, offset: Offset) {
     let (name, label) = (ctx.name(), model.label(id));
-    // The producer and the consumer of a simulated program are two nodes.
+    // A simulated program's producer and consumer are separate nodes, so include the reads of both.
     let cursors = model.external.reads.cursors(id);
     let cursors = cursors.filter(|(node, _)| model.groups.workers.is_one_program(*node, ctx.node));
     let reach = |cursor: &Cursor| cursor.reached.unwrap_or_default().max(cursor.max_requested);

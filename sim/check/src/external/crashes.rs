@@ -56,8 +56,8 @@ impl CrashLoops {
         (streak.failures == CRASHES).then(|| core::mem::take(&mut streak.last))
     }
 
-    /// The evidence for a record that has crashed two runs and is still uncommitted. With long session timeouts,
-    /// `settle` leaves no time for a third crash.
+    /// The evidence for a record that has crashed its program twice and is still uncommitted. Two crashes count at the
+    /// end of a trial, because with long session timeouts `settle` leaves no time for a third.
     pub fn unresolved(&mut self, model: &Model) -> Option<Evidence> {
         let is_uncommitted = |uid| {
             let location = model.sends.find(uid).and_then(|send| send.location());

@@ -113,7 +113,7 @@ impl Evictions {
         consumer.evict(ctx, model, node, timeout, &how);
     }
 
-    /// A process that is stopped before the end of the trial may have left its groups on purpose.
+    /// Discards a process's pending eviction if it is stopped mid-trial: it may have left its groups on purpose.
     pub fn stopped(&mut self, model: &Model, node: NodeId) {
         if model.are_programs_stopping() {
             return;

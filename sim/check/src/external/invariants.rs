@@ -14,7 +14,7 @@ use crate::verdict::Check;
 
 #[derive(Default)]
 pub(crate) struct Invariants {
-    /// Whether each invariant that was run held, by its index. `None` if its command broke.
+    /// Whether each invariant that was run held, by its index. `None` if its command failed to give an answer.
     pub held: BTreeMap<usize, Option<bool>>,
     /// Why an invariant could not be judged, if any could not.
     pub undecided: Option<String>,

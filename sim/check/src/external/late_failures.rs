@@ -97,7 +97,7 @@ impl LateFailures {
     pub fn report(self, ctx: &mut Context<'_>, stalls: &Stalls, skipped: &SortedSet<NodeId>) {
         let mut findings = SortedMap::new();
         for (node, (length, evidence)) in self.standstills {
-            // By now the program may have shown that such pauses are normal for it.
+            // Skip a stall that is normal for this program, judging by the pauses from which it has recovered.
             if length > 2 * stalls.pace(node) {
                 findings.insert(node, (STANDSTILL, evidence));
             }

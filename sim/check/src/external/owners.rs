@@ -2,9 +2,9 @@
 //!
 //! A member holds a partition from the response that assigns it until the request in which it gives it up. No response
 //! reveals when a coordinator removes a silent member and legitimately reassigns its partitions. So an overlap is a
-//! violation only once the same coordinator has accepted a later heartbeat from the holder. The exception is an upgrade
-//! just after a downgrade, which makes that heartbeat fail: there it is enough that the holder's session cannot have
-//! expired.
+//! violation only once the same coordinator has accepted a later heartbeat from the holder. That heartbeat fails if the
+//! group was upgraded to the consumer protocol just after a downgrade, so in that case it is enough that the holder's
+//! session cannot have expired.
 
 use core::time::Duration;
 

@@ -40,7 +40,7 @@ impl Rule for Retried {
         let first_attempts = self
             .first_attempts
             .get_or_insert_with(|| sends.repeats.values().copied().collect());
-        // An application may send the records of an aborted transaction again.
+        // Skip aborted records, since an application may legitimately send them again.
         for record in located.records.iter().filter(|of| of.record.status.is_effective()) {
             let Some(send) = record.send.map(|send| model.sends.sends.at(send)) else {
                 continue;
@@ -124,8 +124,7 @@ struct Gap {
     refusals: u32,
 }
 
-/// The number of rejections that count as stuck: twice the batches that may be in flight behind one that was never
-/// sent.
+/// The number of rejected batches after which a producer counts as stuck: twice the five that may be in flight.
 const REFUSALS: u32 = 10;
 
 impl Rule for SequenceGaps {
@@ -163,7 +162,7 @@ impl Rule for SequenceGaps {
             let key = (ctx.node, result.partition);
             let Some(gap) = self.gaps.get_mut(&key) else { continue };
             if result.error.is_ok() {
-                // A leader accepts any sequence number from a producer that it does not know.
+                // The leader accepted the gap, as it does for a producer that it does not know, so the gap is closed.
                 self.next.insert(gap.of, gap.end);
                 self.gaps.remove(&key);
             } else if result.error == ErrorCode::OutOfOrderSequenceNumber {

@@ -44,7 +44,7 @@ pub(crate) struct Programs {
     late_failures: LateFailures,
     /// The commits that were overdue when the programs were asked to stop.
     overdue_commits: Option<stuck_commits::Overdue>,
-    /// The instances that have a violation. Mere suspicions about them are not reported.
+    /// The instances that have a violation. Findings that are only suspected are not reported for them as well.
     failing: SortedSet<NodeId>,
     has_stalled: bool,
     /// The furthest that the trial fell behind real time. Clients were kept waiting then, and are not to blame for the

@@ -1,7 +1,8 @@
 //! Tracks how long a program has had no reason to wait or to fail.
 //!
-//! A fault can have effects minutes after it ends, through a timeout. Instead of allowing the longest timeout after
-//! every fault, this module looks for its traces: an unanswered request, an error, a rebalance or an open transaction.
+//! A fault can have effects minutes after it ends, through a timeout. Instead of excusing a program for the longest
+//! timeout after every fault, this module looks for signs that the fault still has an effect: an unanswered request, an
+//! error, a rebalance or an open transaction.
 
 use core::time::Duration;
 

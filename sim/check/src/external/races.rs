@@ -17,7 +17,7 @@ pub(super) fn judge(report: &Report, ctx: &mut Context<'_>, model: &Model) {
     let Some((&node, _)) = model.contract.names.iter().find(|(_, name)| **name == report.program) else {
         return;
     };
-    // A line of output has a time but no step, so take the step of the last call before it.
+    // An output line has a time but no event number (`step`), so use that of the last call before it.
     let calls = model.external.handling.calls.all();
     let earlier = &calls[..calls.partition_point(|call| call.sent.time <= report.time)];
     let at = At {

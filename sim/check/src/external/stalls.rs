@@ -25,8 +25,8 @@ const BACKLOG: usize = 20;
 /// The time allowed per backlog record. Unless results go to a sink, the total is capped at `LONGEST_BATCH`.
 const PER_RECORD: Duration = Duration::from_millis(100);
 const LONGEST_BATCH: Duration = Duration::from_secs(60);
-/// The extra time allowed per successful call to a dependency. Health checks are too rare to extend the deadline
-/// forever.
+/// The extra time allowed per successful call to a dependency. It is short, so that periodic health checks alone cannot
+/// extend the deadline forever.
 const PER_CALL: Duration = Duration::from_secs(1);
 const CALLS_PER_RECORD: u32 = 4;
 
@@ -37,7 +37,7 @@ pub(super) struct Stalls {
     earlier_calls: SortedMap<NodeId, u32>,
     /// When the programs last made progress, or their tasks were last listed.
     checked: SimTime,
-    /// The current silences, keyed by the node that owns the tasks.
+    /// The current periods without progress, keyed by the node that has work to do (`None` if that is unknown).
     silences: SortedMap<Option<NodeId>, Silence>,
     /// The longest silence from which each program has recovered by itself.
     paces: SortedMap<Option<NodeId>, Duration>,
@@ -90,7 +90,7 @@ impl Stalls {
         }
     }
 
-    /// Returns a task that is so overdue that finishing it later would not help, with the category of its finding.
+    /// Returns a task that is so overdue that it is a finding even if it finishes later, with the finding's category.
     pub fn tick(&mut self, ctx: &Context<'_>, model: &Model) -> Option<(&'static str, Task)> {
         let progress = last_progress(model);
         if progress > self.progress {
@@ -131,7 +131,7 @@ impl Stalls {
             )
         };
         let overdue = tasks.into_iter().find(|task| {
-            // The command may stop polling at any time.
+            // Judge only services. The user's own command may stop polling at any time.
             let Some(node) = task.node.filter(|node| model.contract.is_service(*node)) else {
                 return false;
             };

@@ -13,7 +13,7 @@ use crate::verdict::Check;
 /// The number of times that a member must be removed and another must join to count as a storm.
 const ROUNDS: usize = 5;
 
-/// Counting restarts at each environment event, so any member that has joined since belongs to a running process.
+/// Counting restarts at each fault, start or exit, so that a rebalance caused by one is not counted.
 #[derive(Default)]
 pub(crate) struct RebalanceStorms {
     groups: SortedMap<GroupId, Churn>,

@@ -37,7 +37,8 @@ pub(super) fn overdue(ctx: &Context<'_>, model: &Model, quiet: &Quiet, stalls: &
     for claim in external.claims.all().filter(|claim| claim.uncommitted(model).is_some()) {
         let node = claim.node;
         let key = (claim.group.clone(), claim.partition);
-        // Unless a program's writes are visible, only its commits for other partitions show that it is still working.
+        // The program was last busy at its last write. If it wrote nothing since its last delivery, it may still be
+        // working, so use the last progress of any program instead.
         let mut calls = external.handling.calls.all().iter();
         let write = calls.rfind(|call| {
             model.groups.workers.is_one_program(call.client, node)

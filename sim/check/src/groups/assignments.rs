@@ -35,8 +35,8 @@ impl Rule for Assignments {
             });
             let Some((holder, _)) = holder else { continue };
             let mut class = Classification::Violation;
-            // An upgrade right after a downgrade restores the target assignments from before the downgrade, which say
-            // nothing about current ownership.
+            // An upgrade to the consumer protocol right after a downgrade restores outdated target assignments. So
+            // check whether the holder really still owns the partition.
             if members.upgraded_early_at == members.upgraded_at && members.upgraded_in == Some(payload.epoch) {
                 let is_owned = group
                     .owners
@@ -74,7 +74,8 @@ impl Rule for Assignments {
                 });
             }
         }
-        // A cooperative rebalance of the classic protocol withholds a moving partition for one generation.
+        // Check for gaps only in the consumer protocol: a classic cooperative rebalance leaves a moving partition
+        // unassigned for one generation.
         for partition in owners
             .keys()
             .filter(|of| !group.members.is_classic && group.members.upgraded_in != Some(epoch) && of.partition.0 > 0)

@@ -134,7 +134,7 @@ impl Rule for Assignors {
         if let Event::MemberRemoved(payload) = event {
             self.of(group).shared.0.remove(&payload.member);
         }
-        // If an assignment was already computed for this epoch, it was never committed.
+        // The group is repeating an epoch, so the assignment seen for that epoch was never committed. Forget it.
         if let (Event::GroupChanged(payload), Some(Term { is_newest: true, .. })) = (event, term)
             && matches!(payload.state, GroupState::Assigning | GroupState::Reconciling)
             && payload.epoch <= self.of(group).last.0
@@ -172,7 +172,8 @@ impl GroupHistory {
             .protocols
             .first()
             .and_then(|(_, bytes)| Subscription::decode(bytes).ok());
-        // A static member that returns without a rebalance gets its old assignment, whatever it subscribes to now.
+        // A static member that returns without a rebalance keeps its old assignment, so its new topics do not apply
+        // yet.
         match join.member.is_none() && response.generation <= self.last.0 {
             true => self.topics.remove(&ctx.node),
             false => self
@@ -298,7 +299,7 @@ impl GroupHistory {
     fn check_topics(&mut self, ctx: &mut Context<'_>, model: &Model, group: &Group, epoch: GroupEpoch) {
         let members: SortedSet<MemberId> = group.members.certain().map(|(id, _)| id.clone()).collect();
         let assigned = group.members.certain().flat_map(|(_, member)| &member.assigned);
-        // A whole topic may be moving from one member to another.
+        // All partitions of a topic may be unassigned while they move between members, so count the topic as assigned.
         let moving = self.shared.1.iter().filter(|_| self.withholding.contains(&epoch));
         let topics = assigned
             .map(|partition| partition.topic)

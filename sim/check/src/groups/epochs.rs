@@ -73,7 +73,7 @@ impl Rule for GroupEpochs {
         let starts_over = payload.state == S::Dead || matches!(members.last_state, None | Some(S::Empty | S::Dead));
         let (floor, node) = (members.epoch_floor(), ctx.name());
         if epoch < floor && !starts_over {
-            // A coordinator cannot have lost an epoch that it reported itself.
+            // A lost offsets log cannot excuse going below an epoch that this same coordinator has reported.
             let class = match members.status.is_some_and(|before| epoch < before.epoch) {
                 true => Classification::Violation,
                 false => after_state_loss(model, group, members.received.1, ctx.at),
@@ -136,7 +136,7 @@ impl Rule for Rebalances {
         let category = (group.members.term, members, partitions.collect());
         let first = self.settled.remove(&group.index).filter(|first| first.0 == category);
         let (category, since, first_epoch) = first.unwrap_or((category, at.time, epoch));
-        // Members discover topics at different times, and each may then trigger a rebalance.
+        // Allow one rebalance per member: each may trigger one when it discovers a topic.
         if epoch.0 - first_epoch.0 <= count {
             self.settled.insert(group.index, (category, since, first_epoch));
             return;

@@ -68,7 +68,7 @@ impl Rule for GroupFencing {
         if let Event::TxnOffsetCommitted(payload) = event {
             self.check_topic(ctx, model, group, &payload.commit);
         }
-        // A deposed coordinator cannot get anything committed.
+        // Ignore a deposed coordinator, since nothing that it accepts can be committed to the offsets topic.
         if !term.is_some_and(|term| term.is_newest) {
             return;
         }
@@ -226,9 +226,9 @@ fn commit_accepted(ctx: &mut Context<'_>, model: &Model, group: &Group, event: &
                 format!("{}, which never was a member", from())
             });
         }
-        // State that an earlier coordinator traced may never have been committed, but a generation that a member
-        // received was. This applies only to classic groups: in the consumer protocol, which stays in effect if a
-        // downgrade is lost, each member has its own epoch.
+        // The member is unknown in this term. Compare with the newest generation that any member received, which unlike
+        // an earlier coordinator's traced state must have been committed. This applies only to classic groups: in the
+        // consumer protocol, which stays in effect if a downgrade is lost, each member has its own epoch.
         None if members.is_classic && members.downgraded_in < Some(received) && epoch < received => (
             after_state_loss(model, group, received_at, ctx.at),
             format!("although a member had received generation {received}"),

@@ -109,7 +109,8 @@ impl Rule for Forwarding {
     }
 }
 
-/// Whether a worker merely observes another group's retry record, without a program that would honour its backoff.
+/// Whether a worker reads another group's retry record without being a retry worker, and so need not honour its
+/// backoff.
 fn only_watches(model: &Model, node: NodeId, group: &Group, copy: &RecordCopy) -> bool {
     let workers = model.groups.workers.of(node);
     !copy.is_retry_of(group.index)

@@ -26,8 +26,8 @@ use crate::verdict::{Check, Clause, Finding, Unit, Worded, with_advice};
 const IDLE: &str = "a group processes nothing";
 
 impl Groups {
-    /// Explains why one group's `waits` were never met, if the cluster is not to blame. A wait that `is_young` needs no
-    /// explanation, as when a busy member keeps feeding the retry partition of an idle one.
+    /// Explains why one group's `waits` were never met, if the cluster is not to blame. A wait that began only recently
+    /// (`is_young`) needs no explanation, as when a busy member keeps feeding the retry partition of an idle one.
     pub fn diagnose(
         &self,
         id: &GroupId,

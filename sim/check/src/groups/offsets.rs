@@ -92,7 +92,7 @@ pub(super) fn valid_offsets(
     let mut valid = Vec::new();
     for commit in group.offsets.of(partition).rev() {
         if commit.term != term.number {
-            // There is no trace of whether this log contains another coordinator's deletion of the offset.
+            // Give up if another coordinator deleted the offset: no event shows whether this log has that deletion.
             commit.offset?;
             if !commit.is_on(model, term.node) {
                 continue;

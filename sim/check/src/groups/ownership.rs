@@ -198,8 +198,8 @@ impl Ownership {
         };
         // When a topic is recreated, a member keeps its partitions, because it tracks them by topic name.
         let is_by_name = |node| is_kept_by_name(model, partition, Harm::KeptByName.ongoing().node(node));
-        // A member finishes taking an assignment even if a later epoch has withdrawn a partition that it had not yet
-        // reported. The topic may have been recreated in the meantime, possibly without this partition.
+        // A member still takes ownership of a partition that it was offered and had not yet reported as owned, even if
+        // a later epoch has withdrawn it. The topic may have been recreated meanwhile, possibly without this partition.
         let mut is_late = self.unreported.contains(&(node, partition));
         for first in model.namesakes(TopicPartition::new(partition.topic, 0)).skip(1) {
             let offered = TopicPartition {
@@ -210,7 +210,7 @@ impl Ownership {
             is_late |= self.unreported.remove(&(node, offered));
             self.withdrawn.remove(&(node, offered));
         }
-        // A classic assignment names topics, and its coordinator traces only the partitions that exist at that time.
+        // A classic assignment uses topic names, so around a topic's recreation the traced assignment may lack this id.
         let assigned = members
             .traced(&event.member)
             .map_or(ctx.at.time, |member| member.changed);

@@ -81,7 +81,7 @@ impl Groups {
                 let state = group.members.last_state.map_or("unknown", describe::group_state);
                 waits.push(wait(Check::L7, None, format!("group {id} is not stable ({state})")));
             }
-            // A consumer may wait forever to join while the others carry on.
+            // Count the members too: the group can be stable and drained while one consumer never manages to join.
             let running = self
                 .workers
                 .members_of(&group.id)
@@ -151,7 +151,7 @@ fn lag(model: &Model, nodes: &Nodes, group: &Group, workers: &WorkerGroup, parti
     let will_start = finds_position(workers.consumer.auto_offset_reset);
     let is_beyond_log = has_stale_offset && position.map_or(will_start, |position| position > end);
     if is_end(committed) && !is_beyond_log {
-        // An offset may have been committed before processing, or before the log lost the records below it.
+        // A commit at the end does not prove processing: it may predate the work, or the loss of the records below it.
         let is_processing = workers.commit != CommitMode::Transaction
             && owner.is_some_and(|owner| group.utilization.is_processing(owner, partition.id));
         let has_lost_records = !partition.committed_log.lost_versions.is_empty();
@@ -163,7 +163,7 @@ fn lag(model: &Model, nodes: &Nodes, group: &Group, workers: &WorkerGroup, parti
     // A group that has received nothing has nothing to commit.
     let needs_no_commit =
         committed.is_none() && stream.is_none_or(Stream::is_unread) || workers.commit == CommitMode::None;
-    // Nor must a group commit again if it once committed everything, and a late commit or an expiry undid that.
+    // A group that once committed everything need not commit again if a late commit or an expiry undid that.
     let highest = || {
         group
             .offsets

@@ -121,8 +121,9 @@ impl Reprocessing {
             // Ignore the commit that was made just before this second processing.
             Some(CommitMode::Before) => {
                 let (highest, latest) = *self.acked_at_move.get(&(node, partition)).unwrap_or(&progress.acked);
-                // A worker that rewinds to a record commits a lower offset, and may process the record even if its next
-                // commit fails.
+                // A worker that rewinds to a record commits a lower offset, and may then process the record even if its
+                // next commit fails. So require that the commit covered the record at the rewind or when it was first
+                // finished.
                 let mut commits = group.offsets.of(partition);
                 let when_finished = commits
                     .rfind(|commit| commit.at <= first.ended)

@@ -113,8 +113,8 @@ impl SkippedProcessing {
         if clause == Some(Clause::CommitBeforeForwarding) {
             return;
         }
-        // The previous commit may be such an inherited position too. It was not judged if the group had not started on
-        // the new partition. Ignore commits that were lost with their coordinator.
+        // The previous commit may also be a position from a deleted topic. It was not judged if the group had not
+        // started on the new partition. When looking for it, ignore commits that were lost with their coordinator.
         let is_in_effect = |commit: &&OffsetCommit| {
             commit.stored_at.is_none() || commit.is_on(model, ctx.node) || commit.is_replicated(model)
         };
@@ -237,7 +237,7 @@ impl EarlyCommit {
         let class = self.clause.map_or(Classification::Violation, Classification::from);
         let category = "an offset was committed past unprocessed records";
         let (nodes, coordinator) = (ctx.nodes, ctx.nodes.named(self.coordinator));
-        // The work is lost when its owner is interrupted, so the finding and its witness end there.
+        // The work is lost when its owner dies or loses the partition, so date the finding and end its witness there.
         let interruption = is_lost.then(|| self.interruption(nodes, group, partition)).flatten();
         let at = interruption.as_ref().map_or(self.at, |line| line.at);
         ctx.earlier(at).counted_finding(Check::SkippedProcessing, class, category, &group.notes, count, || {
@@ -264,7 +264,7 @@ impl EarlyCommit {
 
     /// The event after the commit that ended the owner's work on the partition.
     fn interruption(&self, nodes: &Nodes, group: &Group, partition: TopicPartition) -> Option<Line> {
-        // If the notes no longer reach back to the commit, the first match could be an unrelated later incident.
+        // Old events are dropped from `notes`. If they no longer reach back to the commit, a match could be unrelated.
         group
             .notes
             .newest_first()
@@ -284,8 +284,8 @@ impl EarlyCommit {
     }
 }
 
-/// In a group that forwards what it cannot process, each committed record has exactly one outcome, or is still waiting
-/// for it.
+/// In a group with retry or dead-letter topics, each record below the committed offset is either processed or
+/// dead-lettered, but not both, unless it is still waiting for a retry.
 #[derive(Default)]
 pub(crate) struct TerminalOutcomes {
     /// The records that are duplicated within a partition, each with the classification of its duplicate.

@@ -1,4 +1,4 @@
-//! Describes the event that an unfinished wait needs, and what prevents it.
+//! Describes what an unmet condition (a `Wait`) still needs at the end of a trial, and what prevents that.
 
 use broker_core::types::NodeId;
 

@@ -61,7 +61,7 @@ impl Settling<'_> {
         if !members().any(|(node, _)| is_hung(node)) {
             return false;
         }
-        // A hung member that has left its group, or was removed, does not come back.
+        // A hung member that is out of its group never rejoins, so expect only the working members to be in it.
         let Some(partition) = partition else {
             let working = members().filter(|(node, _)| !is_hung(*node)).count();
             return group.members.may_be_stable() && group.member_count() >= Some(working);

@@ -57,7 +57,7 @@ impl Unavailable {
             .filter(|slot| nodes.is_awake(partition.replicas[*slot].node))
             .count();
         let needed = match self {
-            // Without a controller, a dead broker is not even fenced.
+            // No other replica needs to be awake: a working controller would at least have fenced the dead broker.
             Unavailable::LeaderAway | Unavailable::FollowerAway => 0,
             Unavailable::NoLeader => 1,
             Unavailable::UnderMinIsr => partition.effective_min_isr(),
@@ -143,7 +143,7 @@ impl Rule for Outages {
                 });
             }
         };
-        // An idle partition can be unavailable only if a broker is down or paused.
+        // An idle partition can be unavailable only if a broker is down or paused, so otherwise skip the idle ones.
         match model.brokers.keys().all(|broker| nodes.is_awake(*broker)) {
             true => model.partitions.active().for_each(&mut check),
             false => model.partitions.iter().enumerate().for_each(&mut check),

@@ -1,4 +1,5 @@
-//! Judges the waits that remain when a trial ends. Each wait gets one [`Reason`], which decides how it is reported.
+//! Judges the unmet conditions (waits) left when a trial ends. Each gets one [`Reason`], which decides how it is
+//! reported.
 
 use core::time::Duration;
 
@@ -143,8 +144,8 @@ impl Settling<'_> {
                 last = last.max(self.last_timer(wait).map(|timer| timer.expiry));
             }
             if matches!(reason, Reason::NeedsTime(Delay::CatchingUp(_))) {
-                // Consumers that are faster than the load need less than the load's duration to process all of it,
-                // unless they retry.
+                // Allow the load's duration once more. Consumers that are faster than the load need less than that to
+                // process all of it, unless they retry.
                 last = last.max(Some(healed + self.model.contract.duration));
                 if let WaitTarget::Group(id, _) = &wait.target {
                     last = last.max(self.model.groups.named(&id.0).map(|group| group.utilization.advanced));
@@ -213,7 +214,7 @@ impl Settling<'_> {
             Reason::NeedsTime(Delay::LateLoad)
         } else {
             match self.lag_cause(wait, waits) {
-                // The timer may have kept the group from starting at all.
+                // Do not report an idle group while a timer is pending, which may have kept the group from starting.
                 Some((_, LagCause::Found(finding))) if finding.check == Check::IdleGroup && pending_timer.is_some() => {
                     unexplained
                 }
@@ -233,8 +234,8 @@ impl Settling<'_> {
         self.last_timer(wait).filter(|timer| timer.is_pending(self.now.time))
     }
 
-    /// Whether a wait is for a transaction that a worker began after the heal. A worker with a backlog always has one
-    /// open.
+    /// Whether a wait is for a transaction that a worker began after the heal. That is not overdue, since a worker with
+    /// a backlog always has one open.
     fn is_worker_transacting(self, wait: &Wait) -> bool {
         let model = self.model;
         let WaitTarget::Transaction(id) = &wait.target else {

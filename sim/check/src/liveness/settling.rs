@@ -37,7 +37,7 @@ impl<'a> Settling<'a> {
         waits.extend(down.map(|(node, text)| Wait::new(Check::L8, WaitTarget::Node(node), text)));
         let partitions = || model.partitions.iter().filter(|partition| model.exists(partition));
         partitions().for_each(|partition| self.replicas(partition, &mut waits));
-        // The wire does not show whether a client has given up on a send.
+        // Pending sends count only with simulated clients: the wire does not show whether a client has given up on one.
         if let Some(oldest) = model.sends.oldest_pending().filter(|_| !model.contract.is_from_wire) {
             let text = format!("{} sends have not completed", model.sends.pending());
             waits.push(Wait {
@@ -49,7 +49,7 @@ impl<'a> Settling<'a> {
             model
                 .sends
                 .unreached(nodes)
-                // A producer that was fenced may stop.
+                // Skip fenced producers, which are allowed to stop sending.
                 .filter(|(_, send)| {
                     !model
                         .transactions

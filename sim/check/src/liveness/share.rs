@@ -31,7 +31,7 @@ pub(super) fn waits(model: &Model, nodes: &Nodes, waits: &mut Vec<Wait>) {
             }
         }
     }
-    // A program may accept a record before it processes it.
+    // Also wait for busy workers, because a program may accept (acknowledge) a record before it processes it.
     for (id, group) in &model.shares.groups {
         let mut busy = group
             .work

@@ -85,7 +85,7 @@ impl Rule for CleanerPasses {
     fn cleaning_ended(&mut self, ctx: &mut Context<'_>, replica: ReplicaRef<'_>, from: Offset) {
         let (pass, log, guarantee) = (self.0.of(replica), &replica.replica_log, &replica.partition.guarantee);
         pass.keys.clear();
-        // The size of what an aborted pass kept is unknown.
+        // Count 0 bytes for an aborted pass, since the size of what it kept is unknown.
         let kept = take(&mut pass.bytes) * u64::from(pass.end == log.cleaned_end);
         let (previous, clean) = replace(&mut pass.previous, (ctx.at.time, kept));
         let [first, next] = [from, log.cleaned_end].map(|offset| count_below(log.batches(), offset));

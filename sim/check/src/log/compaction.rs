@@ -55,7 +55,7 @@ impl Rule for CompactedRecords {
             let category = "the cleaner compacted the active segment, or a part of a segment";
             replica.violation(ctx, Check::C2, category, did);
         }
-        // A replica that still holds lost records compacts based on records that are no longer committed.
+        // Skip a replica that still holds lost records: it may drop a committed record in favour of a lost one.
         if !replica.holds_lost_records() {
             for batch in &event.batches {
                 check_batch(ctx, replica, batch, replica.replica_log.start, removed);
@@ -130,7 +130,7 @@ fn is_young(ctx: &Context<'_>, partition: &Partition, index: usize) -> bool {
     let age = ctx.nodes.wall(now).0 - ctx.nodes.wall(committed).0
         + CLOCK_SKEW_MS
         + ctx.nodes.clocks.error(replicas, committed, now).spread();
-    // A record that was lost and committed again is older than its latest commit.
+    // A record that was lost and committed again is older than its latest commit suggests, so it is never called young.
     age < partition.guarantee.delete_retention_ms.cast_signed()
         && !committed_log.was_committed(index, &committed_log.batches[index])
 }
@@ -246,7 +246,8 @@ impl Rule for LastProducerBatch {
                 let newer = &log[count_below(log, gone.next)..];
                 gone.producer_info.filter(|gone| !gone.is_marker()).is_some_and(|gone| {
                     let mut newer = newer.iter().filter_map(|batch| batch.producer_info);
-                    // A marker of the same epoch leaves the sequence numbers as they are.
+                    // A later marker of the same epoch carries no sequence number, so this batch is still the one that
+                    // holds it.
                     newer.all(|next| next.producer() != gone.producer() || next.is_marker() && next.epoch == gone.epoch)
                         && !is_expired(ctx.nodes, ctx.at.time, replica.partition, log, gone.producer)
                 })

@@ -40,7 +40,7 @@ impl Rule for Sequences {
             let Some(producer_info) = batches[index].producer_info else {
                 continue;
             };
-            // A coordinator's batches have no sequence numbers.
+            // In internal topics, check only the epoch (X7), since a coordinator's batches have no sequence numbers.
             let flaw = numbering.follow(producer_info);
             let Some((check, category)) = flaw.filter(|(check, _)| *check == Check::X7 || !partition.is_internal)
             else {

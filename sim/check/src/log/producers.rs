@@ -37,7 +37,7 @@ impl Rule for LogStates {
             epochs.push((epoch, start));
         }
         begin_at(log.start, &mut epochs);
-        // A log that was restarted empty has no entry for an earlier epoch.
+        // An empty log that was reset to a new start offset has no cache entry for the epoch before the reset.
         if state.epochs != epochs && !(kept.is_empty() && epochs.get(1..) == Some(&state.epochs)) {
             return violation!(ctx, replica, Check::S3 => "a leader epoch cache does not match its log",
                 "has the leader epoch cache {:?}, but its batches give {epochs:?}", state.epochs);
@@ -52,7 +52,7 @@ impl Rule for LogStates {
         let remembered = if had_all { log.batches() } else { kept };
         let may_forget = |id| is_expired(ctx.nodes, ctx.at.time, partition, remembered, id);
         // Whether the producer's state cannot be derived exactly: compaction removes the markers and empty batches of
-        // transactions, and a marker outlives an expired state.
+        // transactions, and a marker may be appended after the producer's state has expired.
         let is_uncertain = |id| {
             let has_markers = !partition.committed_log.markers_of(id).is_empty();
             let recent = log
@@ -92,8 +92,8 @@ pub(super) fn is_expired(nodes: &Nodes, now: SimTime, partition: &Partition, log
     newest <= expired_until(nodes, now, partition)
 }
 
-/// The latest last-batch timestamp at which a producer may have expired by now. Kafka uses the batch's timestamp, not
-/// the time of the append (`ProducerStateManager.isProducerExpired`).
+/// The cut-off for expiry: a producer whose last batch has at most this timestamp may have expired by now. Kafka uses
+/// the batch's timestamp, not the time of the append (`ProducerStateManager.isProducerExpired`).
 fn expired_until(nodes: &Nodes, now: SimTime, partition: &Partition) -> i64 {
     // A replica whose clock was ahead, even briefly, has forgotten the producer permanently.
     let replicas = partition.replicas.iter().map(|replica| replica.node);

@@ -140,7 +140,7 @@ const TOO_OLD: &str = "a log keeps what is older than retention.ms";
 /// If the oldest segment has been due for deletion ever since `since`, returns the reason and the segment's end offset.
 fn overdue(ctx: &Context<'_>, replica: ReplicaRef<'_>, since: SimTime) -> Option<(&'static str, Offset)> {
     let (partition, log) = (replica.partition, &replica.replica_log);
-    // Records committed after `since` may exceed the limits for a while.
+    // Consider only what was committed by `since`: later records may exceed the limits until the next check.
     let (known, end) = (partition.committed_log.end_at(since), log.oldest_end());
     // A truncation may just have removed the younger records of the active segment.
     if end > replica.high_watermark_at(since).min(known) || replica.active.is_none() && end == log.end() {

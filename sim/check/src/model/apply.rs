@@ -12,8 +12,8 @@ use super::{Context, ListedOffset, Model, NoteKind, Partition, Registration, Top
 const METADATA: TopicPartition = TopicPartition::CLUSTER_METADATA;
 
 impl Model {
-    /// Applies an event of the context's node. If the change [is implied](Change::is_implied), the caller must apply
-    /// the event again.
+    /// Applies an event of the context's node. If the result is only a recovery that the event
+    /// [implies](Change::is_implied), the caller must apply the event again.
     #[inline(always)]
     pub fn apply<'a>(&mut self, ctx: &Context<'_>, event: &'a Event) -> Change<'a> {
         // Expands to an update of the node's replica of the event's partition.
@@ -104,7 +104,7 @@ impl Model {
                 self.ever_led.entry(ctx.node).or_default().insert(index);
                 let change = replica!(payload, lead);
                 self.committed_log_changed(ctx, index);
-                // Assess losses now, because the new leader acts on its log in this same step.
+                // Record the consequences of lost records now, since the new leader acts on its log in this same step.
                 self.assess_losses(u64::MAX);
                 change
             }

@@ -24,7 +24,7 @@ impl<'a> Partition {
         self.keep_uncommitted(slot);
         self.replicas[slot].has_new_log_dir = self.has_new_log_dir(slot, nodes);
         let replica = &mut self.replicas[slot];
-        // Skip incarnations that ended before they opened the log.
+        // Use the last process that opened this log. Later ones may have ended before they opened it.
         let incarnation = replica.replica_log.incarnation;
         let restart = Restart {
             log: recovery::recover(ctx, &mut replica.replica_log, &mut self.notes, event),
@@ -139,8 +139,8 @@ impl<'a> Partition {
         }
     }
 
-    /// Records damage if a follower copied a cleaned batch that lacks a marker, while it has records of that marker's
-    /// transaction.
+    /// Records `MissedMarker` damage if a follower holds records of a transaction, but copied a compacted batch from
+    /// which that transaction's marker had been removed.
     fn note_missed_markers(&mut self, ctx: &Context<'_>, slot: usize, batch: &RecordBatch, originals: &[Batch]) {
         if batch.end_txn_marker().is_some() || self.committed_log.transactions.is_empty() {
             return;

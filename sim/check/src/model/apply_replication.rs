@@ -71,7 +71,7 @@ impl<'a> Partition {
         }
         if is_election {
             let election = state.leader.map(|leader| before.election_of(leader, &state));
-            // Electing the last known leader also takes an unclean election if another replica is eligible.
+            // Electing the last known leader also needs a requested unclean election if the ELR is not empty.
             let may_be_forced = before.leader.is_none()
                 && (election == Some(Election::Unclean)
                     || election == Some(Election::LastKnownLeader) && before.elr.len() > 0);

@@ -99,7 +99,7 @@ fn loss_on_disks(partition: &Partition, nodes: &Nodes, leader: usize, batch: &Ba
     if is_alone && is_damaged(leader) && !has_new_log_dir(leader) {
         return Clause::LastReplicaCorrupt.into();
     }
-    // Any other loss comes with an unclean shutdown, which the controller notices.
+    // Any other loss involves an unclean shutdown. With ELR, the controller then avoids electing that replica.
     if partition.has_elr {
         return Classification::Violation;
     }
@@ -117,7 +117,7 @@ fn loss_on_disks(partition: &Partition, nodes: &Nodes, leader: usize, batch: &Ba
     let hits = (0..partition.replicas.len())
         .filter(|slot| partition.replicas[*slot].unassigned.is_none() && has_lost(*slot))
         .count() as u32;
-    // Every configuration, even `min.insync.replicas=1`, must survive a single loss while other replicas are in sync.
+    // One replica's loss is never an excuse while others are in sync, even with `min.insync.replicas=1`.
     if hits >= min.max(2) {
         return Clause::TooManyPowerLosses.into();
     }

@@ -17,7 +17,7 @@ use super::{ControllerState, Fetched, Partition, Proposal, Recovered, Registrati
 pub(crate) enum Change<'a> {
     /// No change that has a dedicated hook.
     None,
-    /// A replica changed: the partition's index, the replica's slot and the update.
+    /// A replica changed: the partition's index, the replica's slot (its index in `replicas`) and the update.
     Replica(usize, usize, Update<'a>),
     /// The node's state in the metadata quorum changed.
     Quorum(QuorumUpdate<'a>),
@@ -160,7 +160,7 @@ pub(crate) struct Watermark<'a> {
 /// A leader handled a follower's fetch.
 pub(crate) struct FollowerFetch<'a> {
     pub event: &'a FollowerFetched,
-    /// The follower's slot.
+    /// The follower's slot, which is its index in the partition's `replicas`.
     pub follower: usize,
     /// The follower's previous fetch in this leader epoch.
     pub before: Option<Fetched>,

@@ -115,8 +115,8 @@ impl Clients {
             .is_some_and(|((_, last), healed)| last.since(healed) >= now.time.since(healed) / 2)
     }
 
-    /// Whether a consumer failed through no fault of the cluster. A fenced one may instead have been forgotten by its
-    /// coordinator.
+    /// Whether a consumer failed through no fault of the cluster. FENCED_INSTANCE_ID counts only if a clause allows it,
+    /// since the coordinator may have wrongly forgotten the member.
     pub fn has_failed_by_itself(&self, node: NodeId) -> bool {
         self.failed.get(&node).is_some_and(|failed| {
             failed.fenced_by.is_some()

@@ -45,14 +45,14 @@ pub(crate) struct CommittedLog {
     /// The record keys, if the partition is compacted.
     pub keys: Option<Keys>,
     pub transactions: TransactionIndex,
-    /// The losses whose damage is not recorded yet.
+    /// The lost batches whose consequences `assess_losses` has yet to record.
     pub(super) newly_lost: Vec<LostBatch>,
     /// For records that carry no uids: the uid of the first record of each batch that a leader appended.
     pub uids: Option<Uids>,
     /// Leaders of lower epochs can no longer commit, because a later leader started without their records.
     pub floor: LeaderEpoch,
-    /// Empty lost versions, created when an unclean leader lacked nothing. They collect what deposed leaders still
-    /// commit, each with the classification of that loss.
+    /// Empty lost versions, created when an uncleanly elected leader had every committed batch. They collect the
+    /// batches that a deposed leader commits afterwards, and each comes with the classification for losing those.
     abandoned: Vec<(LostVersion, Classification)>,
 }
 
@@ -164,13 +164,13 @@ impl CommittedLog {
             .any(|record| record.is_removed)
     }
 
-    /// Whether a record that is or was committed at `offset` has been forgotten.
+    /// Whether the model has dropped, to save memory, a record that is or was committed at `offset`.
     pub fn has_forgotten(&self, offset: Offset) -> bool {
         self.ever_at(offset).any(|(record, _)| record.stage == Stage::Forgotten)
     }
 
     /// Appends the next committed batch. `content` is the full batch with its records. If the batch was committed and
-    /// lost before, they are taken from the lost version instead.
+    /// lost before, the records are taken from the lost version instead.
     pub fn freeze(&mut self, batch: Batch, commit: Commit, content: Option<&RecordBatch>) {
         let mut records = core::mem::take(&mut self.records);
         records.append(&batch, |records| {
@@ -389,8 +389,8 @@ impl CommittedLog {
         removed
     }
 
-    /// Like `compact`, for a replica that still has lost records. The records that it removed need not be delivered,
-    /// whether lost or not.
+    /// Like `compact`, for a replica that still holds lost records. Consumers need not receive the records that it
+    /// removed, whether they are committed or lost.
     pub fn cleaned_by_stale(&mut self, batch: &RecordBatch) {
         for offset in gaps(batch) {
             let lost = self

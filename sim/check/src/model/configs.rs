@@ -75,7 +75,7 @@ impl Configs {
 }
 
 impl Model {
-    /// A new topic inherits the dynamic defaults.
+    /// Applies the brokers' dynamic defaults to a new topic.
     pub(super) fn configure_new_topic(&mut self, event: &TopicCreated) {
         let topic = Configured {
             name: event.name.clone(),

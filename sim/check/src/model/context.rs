@@ -28,7 +28,7 @@ pub(crate) struct Context<'a> {
     pub findings: &'a mut Findings,
     /// Collects the subjects of findings, whose witnesses are built at the end.
     pub pending_witnesses: &'a mut Vec<PendingWitness>,
-    /// Additionally collects the findings about real programs.
+    /// A second collection of the findings about real programs, grouped by their likely cause.
     pub observations: &'a mut Observations,
 }
 
@@ -41,7 +41,6 @@ impl NodeName<'_> {
 }
 
 impl<'a> Context<'a> {
-    /// The display name of the node.
     pub fn name(&self) -> NodeName<'a> {
         self.nodes.named(self.node)
     }
@@ -61,7 +60,7 @@ impl<'a> Context<'a> {
         self.nodes.wall(self.at.time).0 + CLOCK_SKEW_MS + self.clock_error(self.node).ahead
     }
 
-    /// Adds a note that `what` happened at the node.
+    /// Logs in `notes` that `what` happened at this node, for use in witnesses.
     pub fn note(&self, notes: &mut Notes, what: NoteKind) {
         notes.add(self.at, self.node, what);
     }

@@ -31,7 +31,7 @@ pub(crate) enum Harm {
     /// marker.
     MissedMarker,
     /// In `__transaction_state`: the coordinator has lost track of who holds the epochs of a producer id. Extent: until
-    /// it completes a transaction in a sound epoch.
+    /// it completes a transaction in an epoch that the loss did not affect.
     LostTransactionState,
     /// In `__transaction_state`: a deposed coordinator rejected a request. Extent: the producer id, at that time.
     StaleRefusal,
@@ -40,8 +40,8 @@ pub(crate) enum Harm {
     /// A group's commits for this partition were lost. Extent: the offsets that only they covered, at the time of the
     /// loss.
     LostCommits,
-    /// A reset, an expiry or a stray transactional commit moved a group's position. Extent: the offsets crossed, at
-    /// that time.
+    /// A reset, an expiry or a stray transactional commit moved a group's position. Extent: the offsets that it moved
+    /// over, at that time.
     Displaced,
     /// A reset moved a group forward, so work that it had done in an aborted transaction is not redone. Extent: the
     /// skipped offsets, at that time.

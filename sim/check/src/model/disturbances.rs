@@ -122,7 +122,7 @@ impl Disturbances {
         self.begin(at, cause, Some(vec![node]));
     }
 
-    /// See [`Cause::Move`].
+    /// Records that `leader` took over a partition that is or was being reassigned. See [`Cause::Move`].
     pub fn moved(&mut self, at: At, leader: NodeId) {
         self.begin(at, Cause::Move, Some(vec![leader]));
         self.end(at, |open| open.cause == Cause::Move);

@@ -49,15 +49,15 @@ impl Forgetting {
 }
 
 impl Model {
-    /// Whether it is time for another attempt to forget records. Each attempt scans all kept records, so attempts
-    /// become rarer as those grow.
+    /// Whether it is time for another attempt to forget records. Each attempt scans all kept records, so the interval
+    /// grows with their number.
     pub(crate) fn start_forgetting(&mut self) -> bool {
         let sends = &self.sends.sends;
         let interval = self
             .contract
             .forget_every
             .map(|interval| interval.max(sends.count() / 6));
-        // A user's program may forward a record at any later time.
+        // Never forget with user programs, which may forward a record at any later time.
         let is_due = interval.is_some_and(|interval| sends.end() >= self.forgetting.attempted_at + interval)
             && !self.contract.has_user_programs;
         if is_due {
@@ -124,7 +124,7 @@ impl Model {
             && self.predecessors(partition).next().is_none()
     }
 
-    /// Forgets the located records about which nothing is unusual, together with their sends.
+    /// Forgets the ordinary records that have been matched to their sends (located), together with those sends.
     pub(crate) fn forget_located(&mut self) {
         let pins = self.pins();
         let mut forgotten = Vec::new();

@@ -190,8 +190,8 @@ pub(crate) fn longest_prefix(files: &[FoundSegment]) -> (Vec<Intact>, u64) {
     (found, left)
 }
 
-/// The base offsets of the files that do not start within an earlier file. Recovery removes the others, which are left
-/// over from a compaction or truncation that a power loss interrupted or undid.
+/// The base offsets of the files that do not start within an earlier file. Recovery removes the files that do: they are
+/// left over from a compaction or truncation that a power loss interrupted or undid.
 pub(crate) fn segment_bases(files: &[FoundSegment]) -> Vec<Offset> {
     let mut bases = Vec::new();
     let mut end = Offset::ZERO;

@@ -11,7 +11,7 @@ use sim_events::history::At;
 
 use super::replica_set::ReplicaSet;
 
-/// The expansions that the leaders of a partition dropped on INELIGIBLE_REPLICA.
+/// The ISR expansions that a partition's leaders gave up on (dropped) after getting INELIGIBLE_REPLICA.
 #[derive(Default)]
 pub(crate) struct DroppedExpansions {
     /// The dropped expansions based on the current partition epoch, which the controller may still accept.

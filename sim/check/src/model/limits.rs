@@ -167,8 +167,8 @@ impl Model {
         }
     }
 
-    /// Extends a follower's throttled period at its next fetch. A throttled follower may catch up with one response.
-    /// Its next fetch then waits at the leader, which reports nothing if the throttle ends in the meantime.
+    /// Extends a follower's throttled period at its next fetch. That fetch may wait at the leader because of the
+    /// throttle, but the leader reports no throttling if the throttle ends during the wait.
     #[inline]
     pub fn note_throttled_fetch(&self, disturbances: &mut Disturbances, now: SimTime, fetch: &FollowerFetched) {
         if let Some(&held) = self.limits.held.get(&(fetch.partition, fetch.follower))

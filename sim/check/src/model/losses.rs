@@ -33,8 +33,8 @@ impl Lost {
 }
 
 impl Model {
-    /// Records the damage from losses before `step`. The current step is excluded because, within a step, a coordinator
-    /// may trace a record after its commit.
+    /// Records the damage caused by losses before event number `step`. That step is excluded because, within a step, a
+    /// coordinator may trace a record after its commit.
     #[inline]
     pub fn assess_losses(&mut self, step: u64) {
         if self.unassessed.first().is_some_and(|(at, _)| at.step < step) {
@@ -101,7 +101,8 @@ impl Model {
                 .filter(|write| lost.has(write.offset, write.coordinator_epoch));
             for entry in writes.filter_map(|write| write.entry()) {
                 let (producer, epoch) = (entry.producer_id, entry.producer_epoch);
-                // The coordinator will hand out a lost epoch again, so only later epochs are sound.
+                // The coordinator will hand out a lost producer epoch again, so only later epochs are unaffected by the
+                // loss.
                 let sound = transactions.sound_epochs.entry(producer).or_default();
                 *sound = (i32::from(epoch.0) + i32::from(surviving != Some((producer, epoch)))).max(*sound);
                 log.record_damage(

@@ -126,7 +126,7 @@ pub(crate) struct Model {
     deleted: Vec<usize>,
     /// When each client first received metadata with each topic id. Tracked only once some topic has been deleted.
     learned: SortedMap<(NodeId, TopicId), SimTime>,
-    /// The partitions that lost batches whose damage is not recorded yet, as (time of the loss, partition index).
+    /// The data losses whose consequences `assess_losses` has yet to record, as (time of the loss, partition index).
     unassessed: Vec<(At, usize)>,
     /// The sequence numbers that each producer has used in each partition.
     numberings: IndexedMap<(NodeId, TopicPartition), sequences::Numbering>,

@@ -92,12 +92,10 @@ impl Nodes {
         Timestamp(((start + time.0) / 1_000_000) as i64)
     }
 
-    /// When the node's process last started.
     pub fn started_at(&self, node: NodeId) -> At {
         self.affected.get(&node).map_or(At::default(), |node| node.started_at)
     }
 
-    /// When the node's process last ended.
     pub fn ended_at(&self, node: NodeId) -> At {
         self.affected.get(&node).map_or(At::default(), |node| node.ended_at)
     }
@@ -124,7 +122,6 @@ impl Nodes {
         Some(node.ended_at)
     }
 
-    /// The display name of a node.
     pub fn named(&self, node: NodeId) -> NodeName<'_> {
         let names = &self.names;
         NodeName { node, names }

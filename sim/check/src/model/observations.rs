@@ -79,7 +79,8 @@ pub struct Deviation {
     pub node: Option<NodeId>,
     pub step: FailedStep,
     pub time: SimTime,
-    /// The broader step, with its time, under which the files of earlier releases identify this finding.
+    /// The less specific step, with its time, that earlier releases reported. Used to match the findings that they
+    /// saved.
     pub former: Option<(FailedStep, SimTime)>,
 }
 
@@ -104,13 +105,13 @@ pub struct Observation {
 
 #[derive(Default)]
 pub struct Observations {
-    /// The checks whose allowed findings are collected too. `None` if there are no real programs, in which case nothing
-    /// is collected.
+    /// The forbidden checks, whose findings are collected even if allowed. `None` if there are no real programs, in
+    /// which case nothing is collected.
     pub forbidden: Option<Vec<Check>>,
     pub first_fault: Option<SimTime>,
     /// The index of the pipeline that is being judged.
     pub pipeline: Option<usize>,
-    /// The deviation of the next finding, if its rule has traced it.
+    /// Where the record of the next finding left its usual path, if the reporting rule has worked that out.
     pub deviation: Option<Deviation>,
     pub all: SortedMap<Key, Vec<Observation>>,
 }

@@ -134,7 +134,7 @@ impl ControllerState {
     /// The replicas that joined the ISR in `next` on the leader's proposal. An expansion that completes a reassignment
     /// may also bump the leader epoch.
     pub fn expansion_to(&self, next: &ControllerState) -> ReplicaSet {
-        // In Kafka 4.4, a reassignment completes once only the added replicas are in sync.
+        // Kafka 4.4 completes a reassignment as soon as the added replicas are in sync, even if other replicas are not.
         let has_added = self.adding.without(self.isr).len() > 0 && self.adding.without(next.isr).len() == 0;
         let has_completed =
             self.leader.is_some() && self.is_completed_by(next) && (next.isr == next.replicas || has_added);
@@ -148,7 +148,7 @@ impl ControllerState {
     pub fn election_of(&self, leader: usize, next: &ControllerState) -> Election {
         match () {
             () if self.expansion_to(next).contains(leader) => Election::Clean,
-            // The same change may remove the last member of the ISR or of the ELR.
+            // Accept an ISR or ELR that still has one member, since the change that elects `leader` may also remove it.
             () if self.isr.contains(leader) || self.isr.len() <= 1 && self.elr.contains(leader) => Election::Clean,
             () if self.last_known_leader == Some(leader) && self.elr.len() <= 1 => Election::LastKnownLeader,
             () => Election::Unclean,
@@ -220,7 +220,8 @@ impl Partition {
             label: id.to_string(),
             notes: Notes::about(&id.to_string()),
             guarantee: TopicGuarantee::weakest(config),
-            // A client may name a partition of a deleted topic that only the recreated topic has.
+            // Inherit the topic's deletion: a client may use the old topic id with an index that only the new topic
+            // has.
             deleted: model
                 .find(TopicPartition::new(id.topic, 0))
                 .and_then(|first| first.deleted),

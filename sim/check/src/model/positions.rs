@@ -1,7 +1,7 @@
 //! The history of each group's position in each partition: the offset from which its lag is measured.
 //!
 //! The position is the committed offset that a coordinator serves. A coordinator traces a commit when it appends it,
-//! but serves it only once it is committed in the offsets topic. So while that topic lacks replicas, lag grows although
+//! but serves it only once the offsets topic has replicated it. So while that topic lacks replicas, lag grows although
 //! the group keeps committing. A reset also moves the position, since the group then skips or repeats the records in
 //! between.
 
@@ -133,7 +133,7 @@ impl Model {
         self.serve_commits(ctx.at.time, index);
     }
 
-    /// Applies the offset commits that have become committed in this partition of the offsets topic.
+    /// Applies the offset commits that the high watermark of this offsets-topic partition has passed.
     pub(super) fn serve_commits(&mut self, now: SimTime, index: usize) {
         let Some(waiting) = self.positions.unreplicated.get_mut(&index) else {
             return;

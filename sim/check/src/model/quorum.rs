@@ -348,8 +348,8 @@ impl Quorum {
                 high_watermark: voter.high_watermark,
             };
             ctx.note(&mut self.notes, noted);
-            // From now on the new leader's log defines what is committed, unless it counted its votes after a later
-            // epoch had already committed.
+            // Drop the committed batches that the new leader lacks, unless a later epoch committed them. That happens
+            // if this leader counted its votes so late that it is already deposed.
             let held = voter.replica_log.common(&self.committed);
             if let Some(first) = self.committed.get(held).map(|batch| batch.base)
                 && self.committed_in.at(first.0 as usize) <= epoch

@@ -71,7 +71,7 @@ pub(crate) struct Poll {
     pub pending_reset: (bool, bool),
     /// The jumps in the run, as (expected offset, actual offset).
     pub jumps: Vec<(Offset, Offset)>,
-    /// The records that were never committed at their offsets.
+    /// The polled records that were never committed at their offsets.
     pub uncommitted: Vec<PolledRecord>,
 }
 

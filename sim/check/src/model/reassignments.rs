@@ -86,8 +86,8 @@ impl Partition {
         for slot in state.replicas.iter() {
             self.replicas[slot].unassigned = None;
         }
-        // If a cancellation finds none of the original replicas in sync, it puts the first of them into the ISR, which
-        // is unclean.
+        // If a cancellation finds no original replica in sync, it puts the first original replica into the ISR, which
+        // counts as an unclean election.
         self.unclean_pending |= before.is_cancelled_by(state) && before.isr.without(before.adding).len() == 0;
     }
 
@@ -155,8 +155,8 @@ impl Partition {
         self.note_shortened(ctx, slot);
     }
 
-    /// The replicas that are responsible for a committed batch, and since when. After a reassignment has dropped
-    /// replicas, these are the remaining ones.
+    /// The replicas that must still hold a committed batch, and since when: the ISR that committed it, or the replicas
+    /// that remained if a reassignment has dropped some since.
     pub fn keepers(&self, commit: Commit) -> Commit {
         match (self.moves.handover, &self.state) {
             (Some(handover), _) if commit.at < handover.at => handover,

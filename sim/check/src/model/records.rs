@@ -22,7 +22,8 @@ pub(crate) struct Records {
     kept: SparseVec<Committed>,
 }
 
-/// The stand-in for a forgotten record. Only plain, visible records are forgotten, so it lacks only their identity.
+/// The stand-in for a record that was dropped to save memory. Only visible, non-transactional records are dropped, so
+/// it differs from them only in identity.
 const FORGOTTEN: Committed = Committed {
     visible: true,
     stage: Stage::Forgotten,

@@ -95,7 +95,7 @@ pub(super) fn recover<'a>(
         replica_log.undo_reset(start, found_end);
     }
 
-    // Deleted batches may come back, but nobody reads them.
+    // Ignore recovered batches below the log start offset: deleted batches may come back, but nobody reads them.
     let returned = found.partition_point(|batch| batch.next_offset() <= replica_log.start);
     let live_start = if returned > 0 {
         start.max(replica_log.start)

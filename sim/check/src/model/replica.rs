@@ -184,12 +184,12 @@ pub(crate) struct Fetched {
     /// The leader's log end offset at this fetch.
     pub leader_end: Offset,
     /// The latest `leader_end` that the follower had reached by the same fetch or the next. Kafka counts that as being
-    /// caught up (`Replica.updateFetchStateOrThrow`). Reaching the high watermark is enough to join the ISR, but does
-    /// not count.
+    /// caught up (`Replica.updateFetchStateOrThrow`). Reaching only the high watermark is enough to join the ISR, but
+    /// does not count as being caught up.
     pub reached_end: Option<Offset>,
     pub broker_epoch: Option<BrokerEpoch>,
-    /// The high watermark when the follower first fetched from `max_end`. Any response that advances it further carries
-    /// at least this value.
+    /// The high watermark when the follower first fetched from `max_end`. Any response that takes the follower past
+    /// `max_end` carries at least this high watermark.
     pub high_watermark: Offset,
 }
 

@@ -37,7 +37,6 @@ impl ReplicaSet {
         ReplicaSet(self.0 | others.0)
     }
 
-    /// The replicas that are not in `others`.
     pub fn without(self, others: ReplicaSet) -> ReplicaSet {
         ReplicaSet(self.0 & !others.0)
     }

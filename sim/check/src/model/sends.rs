@@ -112,7 +112,7 @@ pub(crate) struct Send {
     location: Option<(NonZeroU32, u32)>,
 }
 
-// The records of one batch can lie far apart, so a large window of sends changes at a time.
+// Keep many sends unpacked (`plain_rows`): an ack updates all sends of a batch, which can lie far apart in the list.
 row!(struct Send {
     uid, program, topic, fingerprint, payload, has_key, is_probe, invoked, outcome, location,
 }, plain_rows = 1 << 16);
@@ -182,7 +182,6 @@ pub(crate) struct Ack {
     pub at: At,
     /// The partition's index in the model.
     pub partition: usize,
-    /// The acknowledged offset.
     pub offset: Option<Offset>,
     /// The `acks` setting under which the record was sent.
     pub acks: Acks,
@@ -272,7 +271,8 @@ impl Sends {
         });
     }
 
-    /// The text that findings show for a value. Every real record has text, so it is kept only for the first ones.
+    /// The text that findings show for a value. Any real client's record may have text, so only the first sends keep
+    /// it.
     fn shown(&self, value: &[u8]) -> Option<Box<str>> {
         const KEPT: usize = 100_000;
         match self.is_from_wire {
@@ -328,7 +328,7 @@ impl Sends {
     /// Records that a send ended with an unknown outcome.
     pub fn unknown(&mut self, at: At, &SendUnknown { uid, error, .. }: &SendUnknown) {
         self.end(uid, Outcome::Unknown, |counts, send| {
-            // This error means that the process died, which says nothing about its sends.
+            // UNKNOWN_SERVER_ERROR here means that the process died, so do not count the send against its client.
             if error != ErrorCode::UnknownServerError {
                 counts.unknown += 1;
                 counts.add_failure(send.invoked, at, error, send.topic);
@@ -419,7 +419,6 @@ impl Sends {
         (index as usize).checked_sub(1)
     }
 
-    /// The send with this uid.
     #[inline]
     pub fn find(&self, uid: Uid) -> Option<Send> {
         Some(self.sends.at(self.index_of(uid)?))
@@ -515,7 +514,6 @@ impl Sends {
         })
     }
 
-    /// The name of a send's topic.
     pub fn topic(&self, send: Send) -> &TopicName {
         self.topic_at(send.topic)
     }
@@ -587,7 +585,7 @@ impl Sends {
     }
 
     /// Whether a load generator is still sending records that were due before the heal: the oldest pending send began
-    /// more than `by` after it.
+    /// more than `by` after the heal.
     pub fn is_behind(&self, by: Duration) -> bool {
         let Some((healed, oldest)) = self.healed.zip(self.oldest_pending()) else {
             return false;
@@ -612,7 +610,6 @@ impl Sends {
         self.healed.is_some()
     }
 
-    /// The number of pending sends.
     pub fn pending(&self) -> u64 {
         self.pending
     }

@@ -1,7 +1,7 @@
 //! Determines whether Kafka's producer could get stuck on OUT_OF_ORDER_SEQUENCE_NUMBER.
 //!
-//! The producer normally bumps its epoch and continues. A rejection is recorded as damage only if it has one of the
-//! causes in this module.
+//! The producer normally bumps its epoch and continues. A rejection is recorded as an excuse (`Harm::RefusedSequence`)
+//! only if it has one of the causes in this module.
 
 use broker_core::protocol::{ErrorCode, ProduceRequest, ProduceResponse};
 use broker_core::trace::BatchCompleted;
@@ -54,8 +54,8 @@ impl Model {
         }
     }
 
-    /// Records a completed batch. The producer suspects a gap only after a batch that expired while it was being
-    /// retried.
+    /// Records a completed batch. A producer notices a possible gap only if the batch expired while it was being
+    /// retried, so any other retriable failure sets `has_unnoticed_gap`.
     pub fn note_completed_batch(&mut self, ctx: &Context<'_>, batch: &BatchCompleted) {
         if batch.attempts > 1
             && let Some(numbering) = self.numberings.get_mut(&(ctx.node, batch.partition))

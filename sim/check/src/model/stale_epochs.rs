@@ -21,7 +21,8 @@ const BROKEN_CHECKS: &[Check] = &[
     Check::L4,
     Check::ReplicaDivergence,
     Check::UndetectedTruncation,
-    // The replica's log mixes batches of two histories, and it may lead with that log.
+    // These too, because the replica may become leader with a log that mixes batches from before and after the
+    // truncation.
     Check::S1,
     Check::S2,
     Check::C2,

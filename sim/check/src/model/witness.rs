@@ -31,7 +31,6 @@ pub(crate) struct Note {
     pub what: NoteKind,
 }
 
-/// What happened.
 #[derive(Clone, Debug)]
 pub(crate) enum NoteKind {
     /// The node crashed, with this loss from its disk.
@@ -388,11 +387,12 @@ pub struct Subject {
     pub traced: Option<(usize, Vec<u8>)>,
     /// When a share consumer accepted the input.
     pub accepted: Option<At>,
-    /// A few words on what went wrong, for the first sentence. Not needed for findings about a pipeline's results.
+    /// A few words on what went wrong, for the witness's first sentence. Not needed for findings about a pipeline's
+    /// results.
     pub summary: Option<String>,
     /// The cause, if the input never reached a program and so has no path to trace.
     pub cause: Option<String>,
-    /// A difference that only the rule can see, as a clause that follows the input's path and "whereas".
+    /// A difference that only the rule can see. The witness appends it to the input's path, after the word "whereas".
     pub contrast: Option<String>,
     /// The lines that an instance printed before it failed. They replace other output lines.
     pub last_lines: Vec<String>,
@@ -450,7 +450,6 @@ impl Evidence {
         self
     }
 
-    /// Sets the finding's subject.
     pub fn about(mut self, subject: Subject) -> Evidence {
         self.subject = Some(Box::new(subject));
         self

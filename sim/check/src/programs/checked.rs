@@ -19,7 +19,7 @@ pub(crate) fn checked(contract: &Contract, counts: &[Counts], invariants: &BTree
         route.to = pipeline.outputs.iter().chain(&sink).cloned().collect();
         route.guarantee = pipeline.guarantee.to_string();
         let mut output = output(pipeline, sink);
-        // Distinguish pipelines that differ only in their guarantee, or their counts would be added up.
+        // Give pipelines that differ only in their guarantee different names, or their counts would be added up.
         let is_twin = |other: &Pipeline| {
             (&other.input, &other.source) == (&pipeline.input, &pipeline.source)
                 && (&other.outputs, &other.sink) == (&pipeline.outputs, &pipeline.sink)

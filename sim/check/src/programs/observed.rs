@@ -46,7 +46,6 @@ pub struct Observed<'a> {
     nodes: &'a Nodes,
 }
 
-/// A partition.
 #[derive(Clone, Copy)]
 pub struct Log<'a> {
     pub id: TopicPartition,
@@ -72,7 +71,6 @@ pub struct Stored {
     pub fingerprint: u32,
 }
 
-/// A record that a client sent.
 #[derive(Clone, Copy)]
 pub struct Sent {
     pub uid: Uid,

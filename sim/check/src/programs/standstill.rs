@@ -12,7 +12,7 @@ use crate::programs::{Call, Cause, FailedStep, Observed, RequestPeriod};
 
 /// The number of consecutive requests that counts as a loop.
 const LOOP_REQUESTS: u32 = 20;
-/// The longest gap between a failed request and the last request for the failure to count as the cause of the stall.
+/// A failed request counts as the cause of a stall only if the program's last request followed within this time.
 const RELATED_WINDOW: Duration = Duration::from_secs(10);
 /// How long after a failure records that were in flight may still arrive. A later delivery shows that the consumer has
 /// recovered.

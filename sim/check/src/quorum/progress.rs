@@ -12,7 +12,7 @@ use crate::model::{Context, Model, Quorum, Watermark};
 use crate::rule::{EvidenceLevel, Rule, violation};
 use crate::verdict::Check;
 
-/// A broker waits a little longer than this for a controlled shutdown.
+/// A broker gives up on a controlled shutdown after a little longer than this.
 const SHUTDOWN: Duration = Duration::from_secs(290);
 
 /// L11: a leader keeps its leadership while a majority hears from it (KIP-996).

@@ -91,7 +91,7 @@ fn key_id(key: &[u8]) -> Id {
         ([length, avro @ ..], _) if usize::from(*length) == 2 * avro.len() && is_text(avro) => avro,
         (_, Some([0x0a, length, protobuf @ ..])) if usize::from(*length) == protobuf.len() => protobuf,
         (_, Some(rest)) if !rest.is_empty() && is_text(rest) => rest,
-        // A long or a UUID may begin with a zero too.
+        // An unframed long or UUID may also begin with a zero byte, and so look like a registry prefix.
         _ if matches!(key.len(), 8 | 16) && !is_text(payload) => key,
         _ => payload,
     };

@@ -75,7 +75,7 @@ fn check_prefix(ctx: &mut Context<'_>, replica: ReplicaRef<'_>) {
 #[inline]
 fn divergence(replica: ReplicaRef<'_>, end: Offset) -> Option<Offset> {
     let (committed_log, log) = (&replica.partition.committed_log, &replica.replica_log);
-    // A power loss may undo a reset in part: the log starts at the new offset, and has nothing below `end`.
+    // A power loss may undo a log reset in part, so that the log starts at or after `end` and has nothing to compare.
     if log.shares(&committed_log.batches, committed_log.count_below(end)) || log.start >= end {
         return None;
     }

@@ -196,7 +196,7 @@ impl Rule for IsrExpansion {
             violation!(ctx, leader, Check::R5 => "a leader proposed an ISR while another proposal was pending",
                 "proposed two ISRs for partition epoch {}", new.partition_epoch);
         }
-        // The followers of a deposed leader may have truncated since.
+        // Skip a deposed leader, whose followers may have truncated their logs since they fetched from it.
         let is_current = leader.epoch >= leader.partition.newest_epoch();
         let Some(leading) = leader.leading.as_ref().filter(|_| is_current) else {
             return;
@@ -225,7 +225,7 @@ impl Rule for IsrExpansion {
 
     fn partition_changed(&mut self, ctx: &mut Context<'_>, model: &Model, change: &StateChange<'_>) {
         let (partition, state, joined) = (change.partition, change.state, change.expansion());
-        // A leader that has restarted since has forgotten its proposal.
+        // Skip a leader that has restarted since it proposed this ISR, because it has forgotten the proposal.
         let Some(before) = change.before else { return };
         let leader = before.leader.map(|leader| partition.replica(leader));
         let Some(leading) = leader.and_then(|leader| leader.leading_in(before.leader_epoch)) else {

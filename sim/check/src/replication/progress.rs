@@ -90,7 +90,7 @@ fn reach(ctx: &Context<'_>, leader: ReplicaRef<'_>) -> Option<Offset> {
     } else {
         log.end()
     };
-    // The leader may not know yet that a replica was dropped.
+    // Include replicas that a reassignment has dropped, since the leader may not know that yet.
     for slot in (0..partition.replicas.len()).filter(|slot| *slot != leader.slot) {
         let end = leading.fetched_by(slot).map(|fetched| fetched.end);
         if leading.maximal_isr.contains(slot) {

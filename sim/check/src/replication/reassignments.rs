@@ -49,7 +49,7 @@ impl Rule for Reassignments {
         // Kafka checks the ISR before it elects, so electing a leader from outside the ISR does not complete the
         // reassignment.
         let has_new_member = state.leader != before.leader && state.isr.without(before.isr).len() > 0;
-        // For the same reason, the ISR from before an unclean election can complete the reassignment.
+        // Since Kafka checks first, the ISR from before an unclean election can complete the reassignment.
         let was_in_sync = has_new_member && before.leader.is_none() && completes(before.isr);
         // Without an ELR, the last member stays in the recorded ISR when it is fenced, but does not count.
         let has_lost_last_member = before.leader.is_some() && state.leader.is_none();
@@ -100,8 +100,8 @@ impl Rule for RemovedReplicas {
     const EVIDENCE: EvidenceLevel = EvidenceLevel::Brokers;
 
     fn replica_removed(&mut self, ctx: &mut Context<'_>, replica: ReplicaRef<'_>) {
-        // A lagging broker may still apply a removal that a later reassignment has undone, but its replica cannot be
-        // back in the ISR yet.
+        // A lagging broker may apply a removal that a later reassignment has undone. That is not reported here, since
+        // its replica cannot be back in the ISR yet.
         if replica.is_in_sync() {
             violation!(ctx, replica, Check::StrayReplica => "a broker deleted an in-sync replica",
                 "deleted its log, although it is in the ISR");

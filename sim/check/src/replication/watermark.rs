@@ -158,7 +158,7 @@ impl Rule for Checkpoints {
             true => before.history.at(written).min(before.high_watermark),
             false => Offset::ZERO,
         };
-        // After a truncation or recovery the checkpoint is too high for a moment.
+        // After a truncation or recovery lowers the log end, the checkpoint stays too high until it is next written.
         let corrected = before.end_lowered_at + slack::TIMER;
         let had_time = corrected < before.ended
             && before.epoch != LeaderEpoch::NONE
@@ -169,7 +169,7 @@ impl Rule for Checkpoints {
     #[inline]
     fn high_watermark_changed(&mut self, ctx: &mut Context<'_>, replica: ReplicaRef<'_>, change: &Watermark<'_>) {
         let to = replica.high_watermark;
-        // The old value was still a committed offset, unless a truncation lowered it.
+        // The checkpoint may still hold the old, higher value. That is valid unless a truncation removed those records.
         if to < change.before && (to < replica.replica_log.end() || replica.end_lowered_at < ctx.at.time) {
             let checkpoint = self.0.of(replica);
             checkpoint.max = checkpoint.max.max(Some(change.before));

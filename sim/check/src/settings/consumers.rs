@@ -32,7 +32,7 @@ impl Rule for ConsumerLimits {
                 let largest = fetch.partitions.iter().map(|partition| partition.max_bytes).max();
                 let max_wait = u32::try_from(config.fetch_max_wait_ms).unwrap_or(u32::MAX);
                 ctx.observe(ASKED_WAIT, fetch.max_wait_ms, max_wait, link);
-                // Comparing two empty strings is slow with AVX-512, since their pointers dangle.
+                // Skip the comparison if both racks are empty: it is slow with AVX-512, since their pointers dangle.
                 if fetch.rack.is_some() || config.client_rack.is_some() {
                     let rack = fetch.rack.as_ref().map_or("", |rack| rack.as_str());
                     ctx.observe(CLIENT_RACK, rack, config.client_rack.as_deref().unwrap_or(""), link);
@@ -71,7 +71,7 @@ impl Rule for ConsumerLimits {
                         link,
                     );
                 }
-                // A static member leaves with a different epoch than a dynamic member does (KIP-848).
+                // A leave with this epoch has no instance id, because a static member leaves with another (KIP-848).
                 if heartbeat.member_epoch == GroupEpoch::NONE {
                     &None
                 } else {

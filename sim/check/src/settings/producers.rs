@@ -39,7 +39,8 @@ impl Rule for ProducerLimits {
             link,
         );
         ctx.observe(IN_FLIGHT, connection.exchanges.len(), max_in_flight, link);
-        // A producer can only estimate compressed sizes, and the first record of a batch may exceed `batch.size`.
+        // Check only uncompressed sizes, since a producer can only estimate compressed ones. The first record of a
+        // batch may exceed `batch.size`.
         let (is_plain, mut size) = (codec == 0, 0);
         for (_, batch) in &request.partitions {
             ctx.observe(

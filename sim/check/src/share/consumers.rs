@@ -49,8 +49,7 @@ impl Rule for ShareConsumers {
             ShareStep::AcknowledgeEnded(acknowledgements, ErrorCode::None) => {
                 check_success(ctx, model, &event.group, acknowledgements);
             }
-            // The program may restart after a denial. If it never gets the ACL, that shows as a group that does not
-            // finish.
+            // A denial is no finding, since the program may restart. If the ACL never comes, the group does not finish.
             ShareStep::Failed(error) if error.is_denial() && model.contract.authorizer.is_some() => {}
             ShareStep::Failed(error) => {
                 let class = match error {

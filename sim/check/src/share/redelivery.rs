@@ -69,8 +69,8 @@ fn check(
     let Some(confirmed) = confirmed.filter(|confirmed| confirmed.at.time < acquired) else {
         return;
     };
-    // A leader confirms any acknowledgement below its start offset, and the next leader may have a lower log start
-    // offset.
+    // Skip deleted offsets: a leader confirms any acknowledgement below its start offset without storing it, and the
+    // next leader may have a lower log start offset and so deliver the record again.
     if offset < share.log(model).deleted_below {
         return;
     }

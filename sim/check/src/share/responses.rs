@@ -195,8 +195,9 @@ impl PartitionResponse<'_> {
         }
     }
 
-    /// Checks that a record's last delivery contains no other records, so that a poison record cannot use up its
-    /// neighbours' deliveries. Kafka never splits a second delivery, so this needs a limit above 2.
+    /// Checks that a record's last allowed delivery contains no other records, so that a poison record cannot use up
+    /// its neighbours' deliveries. Kafka isolates records only from their third delivery on, so the limit must be above
+    /// 2.
     fn check_last_delivery(&self, ctx: &mut Context<'_>, acquired: &[AcquiredRecords], limit: u16) {
         if limit > 2
             && let Some(last) = acquired.iter().find(|range| range.delivery_count == limit)

@@ -55,7 +55,7 @@ impl Rule for ShareSessions {
             };
             self.open.insert(key.clone(), session);
         }
-        // A fault may delay a request from an earlier connection, which then changes the session without a response.
+        // Stop tracking a session that spans connections, since a delayed request on the old one may change it unseen.
         let is_followed = |session: &&mut Session| session.link == link;
         let Some(session) = self.open.get_mut(&key).filter(is_followed) else {
             self.open.remove(&key);

@@ -217,7 +217,7 @@ impl ThrottleTimes {
     fn count(&mut self, ctx: &Context<'_>, model: &Model, exchange: &Exchange, response: &Response) {
         let (link, now, delay) = (exchange.link, ctx.at.time, response.throttle_time());
         let (kind, from, bytes) = match (&exchange.requested, response) {
-            // Only the authorized batches count, and their size is unknown.
+            // Only the authorized batches count against the quota, and their size is unknown.
             (_, Response::Produce(body)) if body.partitions.iter().any(|result| result.error.is_denial()) => {
                 self.has_unknown_usage.insert(link.server);
                 return;
@@ -282,7 +282,7 @@ impl ThrottleTimes {
             .filter(|applied| applied.quotas_since < counted.from)?;
         let quota_of = |identity: &ClientIdentity| applied.quotas.of(identity, kind);
         let quota = quota_of(identity)?;
-        // Before the last change, another client may have shared the measurement.
+        // Before the last quota change, another client may have counted against the same quota.
         let may_share = |other: &ClientIdentity| {
             (other.client_id == identity.client_id || quota.is_per_user)
                 && (other.user == identity.user || quota.is_per_client_id)

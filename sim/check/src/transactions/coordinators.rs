@@ -38,7 +38,7 @@ impl Rule for TransactionCoordinators {
         let partition = &model.partitions[id.log];
         let replica = partition.replica_on(ctx.node);
         let is_written = replica.zip(id.writes.last()).is_some_and(|(replica, write)| {
-            // Several tombstones may be appended at once.
+            // A write must be the last record in the log, except a tombstone, since several may be appended at once.
             let is_last = write.change.is_none() || write.offset.next() == replica.replica_log.end();
             replica.leading_in(epoch).is_some() && write.is_in(&replica.replica_log) && is_last
         });

@@ -123,7 +123,7 @@ fn obligation(ctx: &Context<'_>, model: &Model, id: &Id) -> Option<((Transaction
                 budget
             }
         }
-        // A request with earlier markers may have to time out first.
+        // Sending the markers may have to wait until an earlier WriteTxnMarkers request has timed out.
         _ => millis(config.request_timeout_ms) + slack::RECOVERY,
     };
     let since = write.at.time.max(ctx.ago(works_for));

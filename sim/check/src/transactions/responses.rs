@@ -39,7 +39,7 @@ impl Rule for TransactionResponses {
         response: &Response,
     ) {
         let (nodes, at, ids) = (ctx.nodes, ctx.at, &model.transactions.ids);
-        // X1 checks the requests that change the state.
+        // Only judge requests that left the state unchanged. X1 checks the others.
         let unchanged = |name: &TransactionalId| {
             let state = model.settled(nodes, ids.get(name)?)?;
             (state.coordinator.node == exchange.server && state.since < exchange.sent).then_some(state)

@@ -169,7 +169,7 @@ fn flaw(
             ));
         }
     }
-    // A consumer drops a listed producer's records until it sees the marker.
+    // Check the aborted list, since a consumer drops a listed producer's records until it sees an abort marker.
     let ends_here =
         |span: &Span| (span.end).is_some_and(|end| end.decision == Decision::Abort && end.offset >= event.from);
     let mut listed = listed.into_iter().filter(|(_, first)| *first < event.to);

@@ -34,7 +34,7 @@ impl Rule for BrokerSessions {
         else {
             return;
         };
-        // The response to a delayed heartbeat may be sent together with the response to the next one.
+        // Ignore a delayed heartbeat, whose response may be sent together with that of a newer one.
         let is_stale = self
             .accepted
             .get(&request.broker)

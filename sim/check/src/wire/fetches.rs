@@ -169,8 +169,8 @@ impl Rule for FetchFairness {
                     || got.diverging_epoch.is_some()
                     || got.preferred_read_replica.is_some()
             });
-            // Throttled partitions are left to `unjustified-throttle`. The response may arrive before the throttle's
-            // event, or long after it.
+            // Leave throttled partitions to `unjustified-throttle`. Only "may have" is known, because the response can
+            // arrive before the throttle's event, or long after it.
             let may_be_withheld = || {
                 !fetch.is_from_consumer
                     && model
@@ -195,8 +195,8 @@ impl Rule for FetchFairness {
 }
 
 impl Partition {
-    /// When `leader` committed the record at `offset`, provided that it appended the record in the newest epoch. A
-    /// leader only learns from its followers what earlier leaders committed.
+    /// When `leader` committed the record at `offset`, provided that it appended the record in the newest epoch. Older
+    /// records are excluded, since a new leader learns that they are committed only from its followers' fetches.
     fn committed_by(&self, leader: NodeId, offset: Offset, nodes: &Nodes) -> Option<SimTime> {
         let (replica, leading) = self.led_by(leader, SimTime(u64::MAX), nodes)?;
         let commit = self.committed_log.commits.get(self.committed_log.count_below(offset))?;

@@ -134,7 +134,7 @@ impl Rule for Positions {
             }
             Request::OffsetForLeaderEpoch(request) if consumer().is_some() => {
                 for (partition, _, epoch) in &request.partitions {
-                    // Markers, aborted records and batches that the cleaner has emptied move a position without a poll.
+                    // Skip logs with markers, aborted records or emptied batches, which move a position without a poll.
                     if self.phase(ctx, *partition) == Some(Phase::AfterSeek)
                         && model
                             .find(*partition)

@@ -151,7 +151,8 @@ fn acknowledges_forgotten_records(ctx: &Context<'_>, model: &Model, exchange: &E
         })
 }
 
-/// Whether each reassignment that failed with UNKNOWN_SERVER_ERROR adds a replica that was dropped but still eligible.
+/// Whether each reassignment that failed with UNKNOWN_SERVER_ERROR adds a replica that an earlier one had dropped, but
+/// that was still in the ELR.
 fn adds_dropped_replicas(model: &Model, exchange: &Exchange, response: &Response) -> bool {
     let (Some(Request::AlterPartitionReassignments(request)), Response::AlterPartitionReassignments(response)) =
         (exchange.request(), response)

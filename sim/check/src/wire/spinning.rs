@@ -168,7 +168,7 @@ fn is_fruitless(now: SimTime, exchange: &Exchange, response: &Response) -> bool 
             | Response::BeginQuorumEpoch(_)
             | Response::InitProducerId(_),
         ) => true,
-        // A follower is proposed for the ISR again at each of its fetches.
+        // IneligibleReplica has no backoff: a follower is proposed for the ISR again at each of its fetches.
         _ => response
             .errors()
             .into_iter()

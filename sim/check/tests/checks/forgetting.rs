@@ -1,4 +1,4 @@
-//! Forgetting settled records changes no verdict.
+//! Tests that no verdict changes when the checks save memory by forgetting records whose fate is settled.
 
 use std::collections::BTreeSet;
 

@@ -150,7 +150,7 @@ impl Interpreter {
             }
             "open" | "request" | "read" | "reply" => self.wire(first, rest),
             "tick" => self.steps.push(Step::Tick),
-            "instantly" => self.steps.push(Step::SameStep),
+            "instantly" => self.steps.push(Step::Simultaneous),
             "producer" => self.producer = (ProducerId(number(rest[0])), ProducerEpoch(number(rest[1]) as i16)),
             "recreate" => self.create("orders", super::interpreter_groups::partition("n").topic),
             "delete" => self.delete(),

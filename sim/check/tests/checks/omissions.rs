@@ -140,7 +140,7 @@ faults = [
 #[test]
 fn sends_may_expire_while_no_replica_is_eligible() {
     let scenario = include_str!("../../../../scenarios/durability/min-isr-changed-while-offline.toml");
-    // Without the first change, the replicas would have stayed eligible.
+    // Hide the topic's config changes. Without the first of them, the replicas would have stayed in the ELR.
     let other_topic = Altered::Events(|event| {
         if let Event::TopicConfigured(payload) = event {
             payload.topic.0 += 1;

@@ -352,7 +352,7 @@ fn a_producer_sends_nothing_while_it_commits_an_offset_of_a_deleted_partition() 
     assert_violates(scenario, only_the_first_partition, Check::StalledProducer);
 }
 
-/// `tests/suites/ordinary.rs` has the case in which a power loss explains this.
+/// `tests/suites/ordinary.rs` has the allowed case, in which a power loss explains the missing outcome.
 #[test]
 fn a_dead_letter_whose_commit_marker_is_an_abort_has_no_outcome() {
     let scenario = "duration = '15s'

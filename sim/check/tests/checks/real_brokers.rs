@@ -13,7 +13,7 @@ const WITH_RACK: &str = r#"config = { "auto.offset.reset" = "earliest", "client.
 
 /// Runs the regression scenario with the given consumer keys and extra TOML lines.
 fn judged(consumer: &str, more: &str) -> Judged {
-    // Reject the final record that a simulated trial sends, because it would give the follower a new high watermark.
+    // Reject the probe that is sent after the faults, because it would give the follower a new high watermark.
     let refusing =
         r#"faults = [{ at = "12s", alter_config = { topic = "orders", config = { "max.message.bytes" = 1 } } },"#;
     let scenario = MISSED_HIGH_WATERMARK.replace(WITH_RACK, consumer);

@@ -328,7 +328,7 @@ fn a_file_that_recovery_discards_does_not_end_an_expired_segment() {
     let script = "send a; commit a; now; send b; commit b; ok a@0 b@1; poll a@0 b@1
         power 3; start 3; 3 recovers; 3 follows; 3 hw 2; wait 100; wait 700";
     let script = format!("{BEGIN}{}", with_ticks(&script.replace(';', "\n")));
-    // Only `a` has expired. A second file starts at `b`, which an undone truncation may have put back into the first.
+    // Only `a` has expired. A second segment starts at `b`, but an undone truncation may have put `b` into the first.
     for is_undone in [true, false] {
         let mut steps = steps(&script, contract);
         for step in &mut steps {

@@ -259,7 +259,7 @@ pub enum Step {
     /// The periodic checks run.
     Tick,
     /// The next input happens in the same simulation step as the previous one.
-    SameStep,
+    Simultaneous,
     /// A request is sent on a new connection, read, or responded to.
     Sent(Link, Box<Request>),
     Read(Link),
@@ -328,7 +328,7 @@ pub fn feed_steps(mut checks: Checks, steps: &[Step]) -> Checks {
             Step::Neglected(node, client, how) => checks.response_anomaly(at, *node, *client, *how),
             Step::Congested => checks.congested(at),
             Step::Wait(nanos) => waited += nanos,
-            Step::SameStep => number -= 2,
+            Step::Simultaneous => number -= 2,
             Step::Sent(link, request) => {
                 checks.traffic(at, *link, Traffic::Opened);
                 checks.traffic(at, *link, Traffic::Requested(RequestId(0), request));

@@ -53,7 +53,7 @@ fn clients_are_held_to_their_quotas_and_no_further() {
     assert_found(QUOTAS, &rows);
 }
 
-/// The first batch takes 30 s of the quota, so the next one waits.
+/// The first batch uses up 30 s worth of the quota, so the next one is throttled.
 const PAUSED: &str = r#"duration = "8s"
 cluster = { brokers = 3, config = { "quota.window.num" = 2 } }
 topics = [{ name = "orders" }]

@@ -230,7 +230,7 @@ fn both_ways_out_of_a_static_leaders_stall_work() {
         (r#"for = "5s""#, r#"for = "14s""#),
         (r#""session.timeout.ms" = 10000"#, r#""group.protocol" = "consumer""#),
     ] {
-        // The member of the consumer protocol must leave, or its successor is refused.
+        // Stop the member cleanly: under the consumer protocol, its instance id stays taken until it leaves.
         let scenario = STATIC_LEADER.replace(old, new).replace("kill =", "stop =");
         let found = findings(&scenario, Altered::Nothing);
         assert!(found.is_clean() && found.weaknesses().is_empty(), "{new}: {found:#?}");
@@ -254,7 +254,7 @@ fn a_missed_high_watermark_explains_only_the_stall_of_a_consumer_with_a_rack() {
 fn a_missed_high_watermark_does_not_explain_the_lag_of_another_consumer() {
     let audit = r#"consumers = [{ name = "audit", topic = "orders", config = { "client.rack" = "b", "max.poll.records" = 7 } }, "#;
     let scenario = include_str!("../../../../scenarios/regressions/missed-high-watermark.toml");
-    // Reject the final record that a trial sends, because it would give the follower a new high watermark.
+    // Reject the probe that is sent after the faults, because it would give the follower a new high watermark.
     let refusing =
         r#"faults = [{ at = "12s", alter_config = { topic = "orders", config = { "max.message.bytes" = 1 } } },"#;
     let scenario = scenario.replace("consumers = [", audit).replace("faults = [", refusing);

@@ -164,8 +164,8 @@ impl<'a> Rows<'a> {
             totals = Some((before, after));
         }
         let [before, after] = self.sides().map(|(row, side)| quantity.values(row, side));
-        // Skip a figure that one run lacks. If a weaker test is the cause, comparing the demands and record counts
-        // reveals that.
+        // Skip a figure that one run lacks. If that is because this run tests less, the separate comparison of the
+        // runs' requirements and record counts reports it.
         if before.is_empty() || after.is_empty() {
             return Ok(None);
         }

@@ -23,7 +23,7 @@ pub struct Comparison {
     /// Doubts and other notes for the user, as (scenario name, text). The name is `None` for a note about the whole
     /// run.
     pub(super) notes: Vec<(Option<String>, String)>,
-    /// The scenarios that could only be compared in part, because of a doubt.
+    /// The scenarios that could only be compared in part, because some figure may be worse but cannot be compared.
     pub(super) partial: BTreeSet<String>,
     /// The scenarios whose `allow` accepts the doubts of the comparison, each with the reason that it gives.
     pub(super) accepted: BTreeMap<String, String>,
@@ -195,8 +195,8 @@ impl Comparison {
             let name = figure.quantity.name();
             let is_new = figure.totals.is_some_and(|(before, _)| before.records == 0);
             let (difference, mut verdict) = figure.samples.judge(&edit, is_new, confidence);
-            // A new producer counts as more load, but it has its own settings, so lost records and the like may still
-            // be a real regression.
+            // More load normally excuses worse figures, and a new producer counts as more load. But it has its own
+            // settings, so its lost or duplicated records may still be a real regression.
             let is_of_new_producer = matched.has_new_producer
                 && matches!(figure.quantity.kind, Kind::Records(count) if records::is_topic_count(count));
             let is_red = verdict.is_worse() || !verdict.is_judged();

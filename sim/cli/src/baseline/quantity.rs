@@ -223,7 +223,7 @@ fn longest_recovery(trial: &Figures, entry: &str, seconds: impl Fn(&Recovery) ->
 impl Kind {
     fn of_trial(&self, trial: &Figures) -> Option<f64> {
         match self {
-            // A trial that committed nothing must lower the mean.
+            // Count a trial that committed nothing as 0 instead of omitting it, so that it lowers the mean.
             Kind::Figure(Figure::Throughput) => Some(trial.get(Figure::Throughput).unwrap_or(0.0)),
             Kind::Writes => Some(trial.throughput.unwrap_or(0.0)),
             Kind::Outage => trial.longest_outage,
@@ -272,7 +272,7 @@ impl Kind {
             _ => false,
         };
         let (resolution, slack, outlier) = match self {
-            // Any edit that shifts the timing changes which transactions `abort_rate` aborts, and each of them has many
+            // Ignore outliers: any timing change alters which transactions `abort_rate` aborts, and each has many
             // records.
             Kind::Records(Count::Aborted) if trials.iter().any(|trial| trial.aborts_at_random) => {
                 (1e-6, 5.0, OutlierPolicy::Ignored)

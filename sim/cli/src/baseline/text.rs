@@ -47,9 +47,11 @@ impl Comparison {
 
     /// The combined verdict on the scenarios whose names match the predicate.
     pub(super) fn verdict(&self, is_selected: impl Fn(&str) -> bool) -> BaselineVerdict {
-        let mut verdict = BaselineVerdict::default();
-        verdict.is_partial = self.partial.iter().any(|name| is_selected(name));
-        verdict.is_added = self.added.iter().any(|name| is_selected(name));
+        let mut verdict = BaselineVerdict {
+            is_partial: self.partial.iter().any(|name| is_selected(name)),
+            is_added: self.added.iter().any(|name| is_selected(name)),
+            ..BaselineVerdict::default()
+        };
         let mut accepted = self.accepted.iter().filter(|(name, _)| is_selected(name));
         verdict.accepted = accepted.next().map(|(_, reason)| reason.clone());
         for row in self.rows.iter().filter(|row| is_selected(&row.scenario)) {
@@ -108,17 +110,19 @@ impl Row {
             quantity, difference, ..
         } = self;
         let shift = difference.change();
-        let mut change = Change::default();
-        change.figure = quantity.name();
-        change.before = quantity.kind.show(difference.before);
-        change.after = quantity.kind.show(difference.after);
-        change.change = self.signed(shift);
+        let mut change = Change {
+            figure: quantity.name(),
+            before: quantity.kind.show(difference.before),
+            after: quantity.kind.show(difference.after),
+            change: self.signed(shift),
+            ..Change::default()
+        };
         if let Some((before, after)) = self.totals {
             change.before = before.to_string();
             change.after = after.to_string();
             change.change += " a seed";
         } else if shift.abs() < 10.0 * difference.before && quantity.kind != Kind::NotRecovered {
-            // Show a percentage only here: against a baseline near zero, it would be meaningless.
+            // Show a percentage only for a change below tenfold: against a baseline near zero, it would be meaningless.
             change.change = format!("{:+.1} %", shift / difference.before * 100.0);
         }
         if let Verdict::WorseIn(pair) = self.verdict {

@@ -10,7 +10,6 @@ use sim_scenario::toml_file::keys::Default;
 
 use crate::columns::columns;
 
-/// Lists all record counts.
 pub fn counts() -> String {
     let rows = Vec::from_iter(Count::ALL.iter().map(|count| (count.key(), count.meaning())));
     columns(
@@ -19,7 +18,6 @@ pub fn counts() -> String {
     )
 }
 
-/// Explains a record count.
 pub fn count(count: Count) -> String {
     let key = count.key();
     let owners = if count.is_of_groups() { "groups" } else { "topics" };

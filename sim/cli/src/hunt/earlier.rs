@@ -21,8 +21,8 @@ use crate::backend::Backend;
 use crate::printer::Printer;
 use crate::trial_line::TrialLine;
 
-/// The number of seeds to try before a real program's finding is marked dormant. Any change to the program changes its
-/// schedule.
+/// The number of seeds to try before a real program's finding counts as no longer reproducing. Any change to the
+/// program changes its timing, so the original seed alone may miss the bug.
 const PROGRAM_SEEDS: u64 = 4;
 
 /// An earlier finding that still fails.
@@ -191,8 +191,8 @@ fn reproduce(
         if scenario.quirks.iter().any(|quirk| !current.quirks.contains(quirk)) {
             return Err("it was found with other quirks");
         }
-        // An edit by the user may have fixed the scenario. Across releases a difference proves nothing, since shipped
-        // scenarios change too.
+        // An edit by the user may have fixed the scenario. Assume an edit only within one release, since shipped
+        // scenarios also change between releases.
         if earlier.source != source && failure.version == env!("CARGO_PKG_VERSION") {
             return Err("the scenario has changed since");
         }

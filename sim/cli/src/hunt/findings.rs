@@ -108,8 +108,8 @@ impl<'a> Findings<'a> {
         Ok(())
     }
 
-    /// Stores a trial from the search if its report is about a finding that it was the first to show. Other findings
-    /// get their trial from a rerun, which is impossible in real time, so real-time trials are always stored.
+    /// Stores a trial from the search if its report is about a finding that it was the first to show. For other
+    /// findings, a later rerun is stored instead. A real-time trial cannot be rerun, so it is always stored.
     pub fn keep_confirmed(
         &mut self,
         scenario: &Scenario,
@@ -259,8 +259,10 @@ impl<'a> Findings<'a> {
         let in_use = Vec::from_iter(by_former_step.filter_map(|row| row.finding.former()));
         let mut entries = Vec::new();
         for (identity, reason) in accepted.iter().filter(|(identity, _)| !in_use.contains(identity)) {
-            let mut unseen = FindingRow::default();
-            unseen.finding = identified(identity.clone());
+            let mut unseen = FindingRow {
+                finding: identified(identity.clone()),
+                ..FindingRow::default()
+            };
             unseen.finding.known = Some(reason.clone());
             entries.push(unseen);
         }

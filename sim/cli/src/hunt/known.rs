@@ -59,7 +59,7 @@ fn suggest_narrower(flag: Option<&Path>, summary: &RunSummary, printer: &mut Pri
 pub fn suggest(flag: Option<&Path>, summary: &RunSummary, printer: &mut Printer) {
     suggest_narrower(flag, summary, printer);
     let mut entries: BTreeMap<PathBuf, Vec<String>> = BTreeMap::new();
-    // Files that accepted a finding must exist, even if this merge runs where the project is not checked out.
+    // The files that accepted a finding. They exist, even if this merge runs without the project checked out.
     let mut in_use = BTreeSet::new();
     for scenario in &summary.scenarios {
         let file = file(flag, Path::new(&scenario.file));

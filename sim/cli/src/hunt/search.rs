@@ -145,8 +145,8 @@ impl Search<'_> {
         let records = backend.runs_programs() && !backend.is_warm();
         let around = |job: &Job, execute: Execute<'_>| {
             let watched = watchdog.watch(cases[job.scenario], job.seed, false);
-            // Abandon a trial when time runs out, except the very first, so that a series of short hunts can get past a
-            // long trial.
+            // Abandon a trial when time runs out. Let the hunt's first trial finish, or a series of short hunts that
+            // each resume at the same long trial would never get past it.
             if is_virtual_time
                 && (first > 0 || job.scenario > 0)
                 && let Some(time) = self.budget.for_search()
@@ -223,8 +223,8 @@ impl Search<'_> {
         let mut collected = Ok(());
         let mut has_gap = false;
         let swept = engine.sweep(vec![Counters::default(); round.len()], jobs, |job, finished, _| {
-            // A resumed hunt continues after the last counted trial. Once a trial has been cut off, later ones
-            // therefore count only if they have a new failure.
+            // A resumed hunt continues after the last counted trial, so counting trials after one that was cut off
+            // would skip that one. Later trials therefore count only if they have a new failure.
             has_gap |= finished.is_cut_off;
             let index = job.scenario;
             let suspect = suspects.take(index);

@@ -87,8 +87,8 @@ impl History {
         if first.write().to_string() == case.write().to_string() {
             return self.text.clone();
         }
-        // Edit only `forbid` if possible, so that a new requirement does not remove the seed-drawn values that could
-        // violate it.
+        // Edit only `forbid` if possible. Rewriting the whole text would freeze the seed-drawn values, so other seeds
+        // could no longer draw values that violate the new requirement.
         let stricter = text::with_forbid(&self.text, &case.forbid);
         if first.forbid != case.forbid && text::yields(&stricter, seed, case) {
             return stricter;

@@ -132,7 +132,7 @@ pub struct Run<'a> {
     pub is_verbose: bool,
     /// Runs the trials for shrinking a failure.
     pub shrinker: Trials<'a>,
-    /// The key of each scenario of the plan.
+    /// The key that identifies each scenario of the plan in the sweep's progress file and in the summary.
     keys: Vec<String>,
     /// The notes on each scenario of the plan.
     notes: Vec<Notes>,

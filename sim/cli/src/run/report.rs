@@ -124,7 +124,7 @@ impl Run<'_> {
                 .assumptions()
                 .for_each(|note| printer.info(terminal(note)));
         }
-        // Avoid printing twice: the trial's own doubts appear with its results, and the baseline's in the comparison.
+        // Skip the unchecked requirements that are already printed with the trial's results or the baseline comparison.
         let mut others = summary.row.requirements();
         others.retain(|one| {
             one.kind != Kind::Baseline && outcome.details.requirements.get(one.kind, &one.name).is_none()
@@ -242,8 +242,8 @@ impl Run<'_> {
             let (loaded, seeds) = &plan.scenarios[index];
             let is_complete = match self.executor.runs_programs() {
                 false => plan.mode != Mode::One && counters.trials == seeds.end - seeds.start,
-                // With real programs, no seed is known to show an expected anomaly, so require it of the trials that
-                // ran, unless one of them failed.
+                // With real programs, no seed is known to show an expected anomaly. So require the anomaly to appear in
+                // the trials that ran, however few, unless one of them failed.
                 true => counters.failures.is_empty(),
             };
             let replay = |seed| self.replay(swept, index, seed, counters.digest(seed));

@@ -62,7 +62,7 @@ pub(super) fn read(
         program.group.default_variable(name, value);
     }
     if program.group.image.is_some() {
-        // The image applies the options and the scripts. Queries only need the port and the login.
+        // The image itself applies the options and init scripts. Keep only the port and login, for Trial's queries.
         let mut database = with_options(kind, arguments, program, title, &mut Found::default());
         database.args.clear();
         program.group.database = Some(database);
@@ -132,7 +132,7 @@ fn with_options(
                     "if it matters, add it to the database's `args`",
                 );
             }
-            // MySQL and MariaDB ignore each other's options if they have this prefix.
+            // With `--loose-`, MySQL and MariaDB ignore an option that only the other one knows, instead of failing.
             _ if kind == DatabaseKind::Mysql => {
                 database.args.push(option[0].replacen("--", "--loose-", 1));
                 database.args.extend_from_slice(&option[1..]);

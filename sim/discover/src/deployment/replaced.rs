@@ -1,5 +1,5 @@
-//! The addresses of the schema registries and ZooKeeper servers that Trial does not run. Programs still wait for those
-//! addresses.
+//! The addresses of the schema registries and ZooKeeper servers that Trial does not run. Programs may still wait for
+//! something to listen there.
 
 use std::collections::BTreeSet;
 

@@ -11,9 +11,9 @@ use super::Program;
 
 pub(super) const HINT: &str = "if the program needs a real value, export it, and write `${NAME}` in `env`";
 
-/// The values that are not treated as secrets. These are the logins that the Compose file itself gives to a server,
-/// which applications and init scripts often hard-code. They also include the arguments of a copied command that
-/// [`replace`] leaves alone, such as the value of `-a VALUE` or `-pVALUE`, so that variables still agree with them.
+/// The values that are not treated as secrets. One kind is the logins that the Compose file itself gives to a server,
+/// which applications and init scripts often hard-code. The other is the command arguments that [`replace`] does not
+/// mask, such as `VALUE` in `-a VALUE` or `-pVALUE`. A variable with the same value must stay unmasked to match.
 pub(super) fn public(program: &Program, product: &str, service: &Service, variables: &Variables) -> Vec<String> {
     let is_inline = |name: &String| {
         variables

@@ -60,9 +60,9 @@ pub(super) struct Draft {
 /// The limitations that the written scenario points out.
 #[derive(Clone, Default)]
 pub(super) struct Caveats {
-    /// No record was sent, so the scenario fails unless one is.
+    /// Discovery saw no record sent, so the scenario gets a measure that fails a trial in which none is committed.
     pub lacks_records: bool,
-    /// No record reached a consumer, so the scenario fails unless one does.
+    /// Discovery saw no record consumed, so the scenario gets a measure that fails a trial in which none is.
     pub starves_consumers: bool,
     /// The reason that no output is checked, or `None` if some is.
     pub gap: Option<String>,
@@ -97,7 +97,7 @@ impl Draft {
         Duration::from_secs(if self.starts_late { 10 } else { 0 })
     }
 
-    /// How long inputs are sent. Below one input per second, the time is stretched to keep one input for each nominal
+    /// How long inputs are sent. Below one input per second, the time is stretched to send as many inputs as at one per
     /// second.
     pub fn length(&self, purpose: Purpose) -> Duration {
         let seconds = match purpose {
@@ -237,13 +237,13 @@ impl Draft {
         if self.pipelines.is_empty() {
             return;
         }
-        // With acks=0 or acks=1 Kafka allows a lost write, and that would excuse the missing output.
+        // Forbid lost writes: Kafka allows them with acks=0 or acks=1, and they would then excuse a missing output.
         let checks = [Check::LostWrite].into_iter().chain(Check::ADVISORY);
         top.put("forbid", list(checks.map(|check| quoted(check.id()))));
     }
 }
 
-/// A share consumer cannot state its group's configs, so they cannot be inferred.
+/// A share group's table, with guessed configs. A share consumer's requests do not reveal its group's real ones.
 fn share_group(name: &str) -> String {
     let group = GroupSettings {
         name: name.to_owned(),

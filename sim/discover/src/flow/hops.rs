@@ -103,8 +103,8 @@ impl<'a> Connector<'a> {
         if reason == Reason::Unrelated {
             self.detached.insert(stage.dataset);
         }
-        // A table can look preloaded because a stored procedure inserts unseen. A distinctive tracer in it disproves
-        // that, since only the load can have supplied one.
+        // A table can look preloaded because the traffic does not show a stored procedure's inserts. A distinctive
+        // tracer in the table proves that it is not, since only the load can have supplied one.
         let mut distinctive = self.trace.tracers.iter().filter(|tracer| tracer.is_distinctive);
         let is_traced = distinctive
             .any(|tracer| !tracer.dataset.is_preloaded && !self.trace.tracer_fields(stage, tracer).is_empty());
@@ -112,8 +112,8 @@ impl<'a> Connector<'a> {
         Err(if is_untouched { Reason::Preloaded } else { reason })
     }
 
-    /// An extra hop from the origin to this stage, if `hop` starts at a detached dataset, so that an input lost on the
-    /// way there would go unnoticed.
+    /// An extra hop from the origin to this stage, if `hop` starts at a detached dataset. Without it, an input that is
+    /// lost before reaching that dataset would go unnoticed.
     fn bridge(&mut self, hop: &Hop, index: usize) -> Option<Hop> {
         if !self.detached.contains(&hop.from.dataset) {
             return None;
@@ -146,8 +146,8 @@ impl<'a> Connector<'a> {
         if self.dataset(stage).kind == Kind::Topic || stage.only.is_some() {
             read.reverse();
         }
-        // Exclude sources that another program filtered more narrowly than the writer's inputs: the two may agree only
-        // without faults.
+        // Exclude sources in which another program kept fewer inputs than this stage's writer received. Both programs
+        // filter independently, so they may keep the same inputs only in a run without faults.
         if let Some(received) = read.iter().map(|from| from.inputs()).min_by_key(BTreeSet::len)
             && !self.is_compensated(stage, &(&received - &reached))
         {
@@ -210,8 +210,8 @@ impl<'a> Connector<'a> {
             missing = &missing - &inputs;
         }
         if self.dataset(from).has_unready_reader && missing.len() < reached.len() {
-            // Ignore the first inputs, which the unready reader missed. The run that checks the hop waits for that
-            // reader, and requires them too.
+            // Ignore the first inputs, which the unready reader missed. The run that checks the hop will wait for that
+            // reader, and then requires every input.
             missing.retain(|input| Some(input) > reached.first());
         }
         (missing.is_empty() || self.allows_loss).then_some(outcomes)

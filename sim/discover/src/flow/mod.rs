@@ -35,7 +35,7 @@ pub(super) struct Dataset {
     /// The fields that were changed in existing rows. `updaters` are the programs that changed them.
     pub updated: BTreeSet<String>,
     pub updaters: BTreeSet<String>,
-    /// Whether this run sent inputs without waiting for one of the readers to be ready, as the final scenario will.
+    /// Whether this run sent inputs before one of the readers was known to be ready. The final scenario will wait.
     pub has_unready_reader: bool,
     /// Whether the rows are Redis keys with a time to live.
     pub expires: bool,

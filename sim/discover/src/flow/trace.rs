@@ -184,12 +184,11 @@ impl<'a> Trace<'a> {
         let is_named = names::is_id(field) || names::leaf(field) == names::leaf(tracer.field);
         let is_complete = reached == tracer.inputs.len();
         if dataset.is_preloaded && !dataset.updated.contains(field) {
-            // A table can look preloaded because a trigger inserts unseen, but then it holds all inputs and nothing
-            // else.
+            // A table can look preloaded because a trigger fills it. Accept it if it has all inputs and no other rows.
             return (is_complete && unmatched <= self.controls() && !dataset.generated.contains(field)).then_some(rows);
         }
         let is_constant = reached == 1 && rows.len() > 1;
-        // A field that has only a number, as in Protobuf, must look like an id: different in each row.
+        // A field that is named only by a number, as in Protobuf, must look like an id: different in each row.
         let is_unique =
             names::is_numbered(field) && reached == rows.len() && reached > 1 && unmatched <= self.controls();
         (unmatched * 2 < rows.len() && !is_constant && (is_named || is_complete || is_unique)).then_some(rows)
@@ -414,7 +413,7 @@ impl<'a> Stage<'a> {
             states.retain(|state| !names::is_unfinished(state));
         }
         let mut stage = self.select(field, states, false);
-        // Require all rows to finish, unless an event explains why only these did. The others are then late or lost.
+        // Treat unfinished rows as late or lost, unless a topic or event type has exactly the finished rows' inputs.
         if !trace.is_outcome(&stage.inputs()) {
             stage.rows.clone_from(&self.rows);
         }

@@ -26,7 +26,7 @@ pub(super) const RATE: f64 = 2.0;
 pub(super) const NAME: &str = "load";
 /// The name of the control request: the unchanged sample, which shows whether Trial's changes cause a rejection.
 pub(super) const CONTROL: &str = "load-control";
-/// The maximum number of values to make unique in a request. Each is distinguished by one digit, from 1 to 9.
+/// The maximum number of values to make unique in a request. Each gets its own prefix digit, from 1 to 9.
 const MAX_VARIED: usize = 9;
 
 #[derive(Clone, PartialEq)]
@@ -44,7 +44,7 @@ pub(super) struct Load {
     captures: BTreeMap<String, (usize, Capture)>,
     /// The redirect status with which the API signals that it accepted a form.
     redirect: Option<u16>,
-    /// Whether this is a probe, which tries each change separately instead of sending a load.
+    /// Whether this is a probe, which sends each change to the sample separately to find the one that the API rejects.
     is_probe: bool,
 }
 

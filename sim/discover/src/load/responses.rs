@@ -170,8 +170,8 @@ impl Load {
             self.fixed.insert(*slot);
             return true;
         }
-        // Do not blame a change that got the same response as the plain repeat: an API that rejects a duplicate id also
-        // does so when another value changes.
+        // Do not blame a change that got the same response as resending the unchanged sample. Both requests may have
+        // been rejected for repeating the sample's id.
         let is_blamed = |alone: usize| was_accepted(0) && !was_accepted(alone) && response(alone) != response(1);
         let blamed = Vec::from_iter(
             varied

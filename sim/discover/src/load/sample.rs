@@ -106,8 +106,8 @@ impl Sample {
     }
 
     fn add_header(&mut self, name: &str, value: &str) {
-        // A repeated header has odd capitalization such as `aUTHORIZATION`. Uppercase it, so that it is not split into
-        // several words.
+        // `respell_repeated_headers` gives a repeated header a name such as `aUTHORIZATION`. Uppercase it, or it would
+        // be split into words as if it were camel case.
         let is_repeated = self.headers.iter().any(|(known, _)| known.eq_ignore_ascii_case(name));
         let slot_name = if is_repeated { &name.to_ascii_uppercase() } else { name };
         let scheme = if names::ends_in(slot_name, "authorization") {

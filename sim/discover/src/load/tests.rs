@@ -10,16 +10,17 @@ pub(crate) fn load(commands: &[&str]) -> Load {
 }
 
 fn result(name: &str, status: u16, body: &str) -> RequestResult {
-    let mut result = RequestResult::default();
-    result.name = name.to_owned();
-    result.status = Some(status);
-    result.body = body.to_owned();
-    result.outcome = if status < 300 {
-        RequestOutcome::Accepted
-    } else {
-        RequestOutcome::Refused
-    };
-    result
+    RequestResult {
+        name: name.to_owned(),
+        status: Some(status),
+        body: body.to_owned(),
+        outcome: if status < 300 {
+            RequestOutcome::Accepted
+        } else {
+            RequestOutcome::Refused
+        },
+        ..RequestResult::default()
+    }
 }
 
 fn text(load: &Load) -> String {

@@ -265,7 +265,7 @@ fn is_comment(line: &str) -> bool {
     line.starts_with('#') || line.starts_with("//")
 }
 
-/// The body for a query, which a blank line and a JSON object of variables may follow.
+/// The JSON body for a GraphQL query. In `text`, a blank line and a JSON object of variables may follow the query.
 fn graphql(text: &str) -> String {
     let mut splits = text.match_indices("\n\n").map(|(index, _)| text.split_at(index));
     let split = splits.find(|(_, rest)| matches!(rest.parse(), Ok(Value::Object(_))));

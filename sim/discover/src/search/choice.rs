@@ -25,7 +25,7 @@ pub(super) enum Experiment {
     Probe(Load),
     /// Stop changing the values that refer to existing rows.
     KeepReferences(Load),
-    /// Make other values unique. This may also make things worse.
+    /// Give other fields of the request unique values. This may reveal more hops, or fewer.
     VaryLoad(Load),
     VaryRecords(Records),
     /// Go back to the load that showed the most hops, and check its pipelines.
@@ -150,7 +150,7 @@ fn timing(knowledge: &Knowledge, analysis: &Analysis) -> Option<Experiment> {
     if analysis.may_be_slow && !analysis.has_failure && !knowledge.tried.overload {
         Some(Experiment::Overload)
     } else if was_unprepared(draft, ran) || draft.rate != ran.rate {
-        // Repeat only if the run was distorted, since pipelines derived from it would have to be revised.
+        // Repeat only if the wrong setup may have hidden part of the flow, which would yield wrong pipelines.
         let is_distorted = analysis.flow.hops.is_empty() || analysis.is_partial() || analysis.lacks_listing;
         is_distorted.then_some(Experiment::Repeat)
     } else {

@@ -95,8 +95,8 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    /// If no dataset received every input, proposes pipelines to those that received some, and requires them to get
-    /// all. Without any pipeline, the scenario would pass whatever the service loses.
+    /// If no dataset received every input, proposes pipelines to those that received some, and requires every input to
+    /// arrive there. Without any pipeline, the scenario would pass whatever the service loses.
     fn try_lossy_hops(&mut self) -> Result<(), Error> {
         let draft = &mut self.knowledge.draft;
         if !draft.pipelines.is_empty() {

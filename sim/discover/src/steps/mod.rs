@@ -21,7 +21,8 @@ pub(crate) fn add(hosts: &mut Hosts, args: &Inputs) -> Result<(), Message> {
     let mut earlier = Vec::new();
     for argument in &args.sql {
         let mut script = Script::parse("--sql", argument, hosts)?;
-        // An init script can only run in the server's default database, so another database needs its own step.
+        // An init script can only run in the server's default database, so a script for another runs as a separate
+        // step.
         if script.database.is_some() {
             let step = step(hosts, "schema");
             script.step = Some(step.name.clone());

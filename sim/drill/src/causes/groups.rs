@@ -85,7 +85,7 @@ impl CauseSearch<'_> {
         cures
     }
 
-    /// Why the group's offsets were lost. Another `auto.offset.reset` would only make it repeat records instead.
+    /// Why the group's offsets were lost. Changing `auto.offset.reset` is no cure: it only turns skips into repeats.
     fn lost_offsets_causes(self, group: &str) -> Vec<Cure> {
         let mut topics = self.scenario.internal_topics.iter();
         let Some(offsets) = topics.find(|topic| topic.name == OFFSETS) else {

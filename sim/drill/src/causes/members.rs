@@ -61,8 +61,8 @@ impl CauseSearch<'_> {
             |config| config.max_poll_interval_ms,
             10_000,
         )?;
-        // With a backlog every poll is full, and a member that needs the whole interval for one poll never catches up.
-        // Allow twice the processing time per record.
+        // With a backlog every poll is full, and must be processed well within `max.poll.interval.ms`. So size the
+        // interval and `max.poll.records` for twice the processing time per record.
         let per_record = (workers.processing.as_millis() as u64).saturating_mul(2).max(1);
         let timeout = timeout.max(per_record);
         if timeout >= config.max_poll_interval_ms {

@@ -74,8 +74,8 @@ impl CauseSearch<'_> {
     ) -> Option<(Cure, u64)> {
         let value = get(config);
         let mut default = get(&clients::defaults(config));
-        // A topic's outage has other causes. For a group, those have already been ruled out, so its timeout is a
-        // suspect.
+        // For a topic's outage, other causes are likelier than a client's timeout. For a group's, they have already
+        // been ruled out, so suspect even the library's default timeout.
         let is_stalled_group = self.cell.has(Harm::Outage) && matches!(self.cell.subject, Subject::Group(_));
         if value <= default && (self.cell.has(Harm::SlowFailover) || is_stalled_group) {
             default = get(&T::default());

@@ -67,7 +67,7 @@ impl CauseSearch<'_> {
         } = *partitions;
         let kind = self.failure.kind;
         let is_alone_in_sync = kind.has_lagging_followers() && min_isr < 2;
-        // The last in-sync replica fails, after it has committed records without the others.
+        // In these failures, the last in-sync replicas fail after committing records that the out-of-sync ones lack.
         let has_had_few = matches!(kind, Kind::LagAndCrash | Kind::DegradedRestart | Kind::TwoBrokers);
         let can_elect_stale = has_had_few && min_isr < factor;
         let owner = if topic.starts_with("__") {

@@ -107,7 +107,7 @@ impl<'a> Trial<'a> {
             cell.harms.insert(Harm::Loss);
         }
         // A member that resumes after a hang polls records that others finished long ago, as does a group whose commits
-        // were lost.
+        // were lost. The age of those records is not a wait, so only the commit lag counts then.
         let polls_old_records =
             self.kind.hits_consumers() || self.kind == Kind::PowerLoss && group.repeated.records > 0;
         let wait = self.longest_wait(&cell.subject, &members, polls_old_records);
@@ -122,8 +122,8 @@ impl<'a> Trial<'a> {
         let harm = match self.harm_of_waiting(wait) {
             _ if group.processed.records + group.dead_lettered.records == 0 => Some(Harm::Outage),
             Some(Harm::Outage) if self.has_unavailable_input(name, topics) => Some(Harm::Outage),
-            // A busy group's wait includes working off a backlog. The same failure under the light probing load shows
-            // any real outage.
+            // A busy group's wait includes working off a backlog, so do not count it as an outage. The same failure
+            // under the light probing load shows any real outage.
             _ if self.busy.contains_key(name) => (group.remaining.records > 0).then_some(Harm::FallsBehind),
             Some(Harm::Outage) if is_alone && self.kind.hits_consumers() && !stays => Some(Harm::NoStandby),
             harm => harm,

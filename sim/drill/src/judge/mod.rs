@@ -56,8 +56,8 @@ pub(crate) fn judge(case: &Case, outcome: &Outcome) -> Row {
     if case.load == Load::Full {
         trial.blame_brokers(&mut row.cells);
     }
-    // If producers have not yet written to every partition (priming), a reordered first batch can block one until it
-    // expires. Downgrade that outage: the primed trial shows any real one.
+    // Without `load::prime`, a producer's first batch may be reordered, which blocks its partition until the batch
+    // expires. Downgrade that outage: the primed trial of this failure shows any real one.
     if !case.is_primed && kind.hits_servers() && outcome.findings.allowed(Check::L5) > 0 {
         for cell in &mut row.cells {
             if cell.harms.remove(&Harm::Outage) {

@@ -139,8 +139,8 @@ impl Comparison<'_> {
         ))
     }
 
-    /// Describes a forbidden count that is nonzero for the mutant. Since the mutant passed, the unweakened file has
-    /// that harm too and the requirement was waived.
+    /// Describes a forbidden count that is nonzero for the mutant. The mutant can only have passed because that
+    /// requirement was waived, which happens if the unweakened file has the harm too.
     pub fn waived_harm(&self) -> Option<String> {
         let is_shown = |count: &Count| {
             let mut subjects = self.subjects.iter();

@@ -194,8 +194,8 @@ pub fn mutate(suite: &[Loaded], options: &Options, trials: Trials<'_>) -> Result
         report.rows.extend(rows);
     }
     search.prune(&mut report.rows);
-    // Missed weakenings count, since their new scenarios will catch them. Shards are exempt, since one may have only
-    // harmless weakenings.
+    // Count missed weakenings as caught, since their new scenarios will catch them. A shard need not catch any, since
+    // it may have only harmless weakenings.
     let has_catch = report
         .rows
         .iter()
@@ -282,8 +282,8 @@ impl Search<'_, '_> {
             }
             mutants.push(file_mutants);
         }
-        // Try the shortest files first. A variant is longer than the file it includes, and a missing requirement
-        // belongs in that file.
+        // Try the shortest files first, so that a missing requirement is suggested for an original file rather than for
+        // a longer variant that includes it.
         let mut bases = Vec::from_iter(0..self.suite.len());
         bases.sort_by_key(|base| self.suite[*base].scenario.duration);
         for &base in &bases {
@@ -572,8 +572,8 @@ impl Search<'_, '_> {
         let comment = commented(&format!(
             "This fails with each of these settings, which the included file lets pass:\n{exposed}"
         ));
-        // Drop the measures unless they are needed: a bound later added to the included file is meant for that file's
-        // faults.
+        // Drop the measures unless a mutant fails by one. A bound that is later added to the included file is meant for
+        // that file's faults, and could fail under the added ones.
         let variant = Variant {
             drops_measures: variant.drops_measures || !new.needs_measures,
             ..variant.clone()

@@ -131,7 +131,7 @@ pub(super) fn run_each<'a>(
         Ok(run) if run.failure.is_some() && mutants.len() > 1 => run,
         _ => return Vec::from_iter(mutants.iter().map(|mutant| (*mutant, run.clone()))),
     };
-    // In a pipeline, the harm of one stage shows in the later ones too.
+    // In a pipeline, one stage's harm shows in later stages too, so a harmed subject does not identify the mutant.
     let has_stages = file
         .scenario
         .workers

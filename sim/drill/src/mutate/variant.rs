@@ -54,7 +54,7 @@ impl Variant {
             body += "cluster.config.\"log.retention.check.interval.ms\" = 10000\n";
         }
         // Simulated clients start together and so refresh their metadata together. Real ones do not, so give them
-        // different ages.
+        // different values of `metadata.max.age.ms`.
         let metadata_age = |table: &str, age: Duration| {
             let line = format!("{table} = {{ \"metadata.max.age.ms\" = {} }}\n", age.as_millis());
             if event == Event::AddedPartitions {

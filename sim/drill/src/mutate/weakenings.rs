@@ -35,8 +35,8 @@ pub(super) struct Edit {
     pub targets: Vec<Target>,
 }
 
-/// All weakenings. A scenario written for one is also tried on all later ones, so weakenings with broad failures come
-/// first, and the one with the longest failure comes last.
+/// All weakenings. A scenario written for one is also tried on all later ones. So weakenings whose failures expose many
+/// others come first, and the one whose failure takes longest comes last.
 pub(super) const ALL: [Weakening; 19] = [
     Weakening {
         name: "idempotence",

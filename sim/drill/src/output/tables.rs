@@ -138,7 +138,7 @@ fn table<'a>(
             None if row.inconclusive.is_some() => "untested".to_owned(),
             None => OK.to_owned(),
         };
-        // A severe failure also triggers the weaknesses of single failures, so prefer those that only it reveals.
+        // A severe failure also triggers the weaknesses of single failures, so list only its own if it has any.
         let mut causes = numbers(all, line.iter().map(|(_, cell)| *cell));
         if causes.iter().any(|number| all[number - 1].is_severe()) {
             causes.retain(|number| all[number - 1].is_severe());

@@ -20,8 +20,7 @@ use crate::kind::Kind;
 use crate::layout::Domain;
 use crate::results::{Cell, Harm};
 
-/// The failures that may explain the harmed `cells`. Load is always included, last, since it can be at fault in any
-/// trial.
+/// The failures that may explain the harmed `cells`. Too much load is always the last suspect, whatever the faults.
 pub(super) fn of(scenario: &Scenario, outcome: &Outcome, cells: &[Cell]) -> Vec<Failure> {
     let has_loss = cells.iter().any(|cell| cell.has(Harm::Loss));
     let mut failures = Vec::new();

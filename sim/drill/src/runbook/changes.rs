@@ -212,7 +212,7 @@ impl Changes {
     pub fn complete(&mut self) {
         for (topic, placement) in &mut self.placements {
             let settings = self.settings.get_mut(&Owner::Topic(topic.clone()));
-            // Kafka caps the minimum at the number of replicas, which includes those that are still catching up.
+            // Kafka caps `min.insync.replicas` at the replica count. New replicas raise that cap before they catch up.
             if let Some(change) = settings.and_then(|settings| settings.get_mut(MIN_ISR))
                 && let Ok(minimum) = change.from.parse()
                 && placement.from_factor < placement.factor.min(minimum)

@@ -153,8 +153,8 @@ impl Steps<'_> {
         let can_stop = for_each(&format!("broker in {brokers}"), &["can_stop \"$broker\"".to_owned()]);
         let mut checks = vec!["no_throttle".to_owned(), "wait_until all_in_sync".to_owned()];
         checks.extend(check_of_default(&restart.settings));
-        // Skip `can_stop` for dynamic settings. They need no restart, and the check would fail until an excessive
-        // `min.insync.replicas` is lowered.
+        // Skip `can_stop` for dynamic settings, which need no restart. It would also block the step that lowers a
+        // `min.insync.replicas` so high that no broker can stop.
         if !restart.racks.is_empty() || !restart.settings.keys().all(|name| is_dynamic(name)) {
             checks.push(can_stop);
         }
@@ -202,7 +202,7 @@ impl Steps<'_> {
             return;
         }
         let mut step = self.begin("Spread the replicas with Cruise Control".to_owned(), &cures);
-        // New brokers get replicas only under Cruise Control's default goals, which include rack awareness.
+        // If brokers may have been added, use the default goals, since only those move replicas to new brokers.
         let spec = if changes.provisions.is_empty() {
             // Cruise Control refuses `RackAwareGoal` if any topic has more replicas than there are racks.
             json!({ "goals": ["RackAwareDistributionGoal"], "skipHardGoalCheck": true })

@@ -184,8 +184,8 @@ impl<'a> Treatment<'a> {
         };
         let flows = Flows::of(self.base);
         let mut casualties = Vec::new();
-        // If brokers are also controllers, the rerun may fail a different broker. Harm to that broker's topics is not a
-        // side effect of a cure.
+        // If brokers are also controllers, the active controller may be a different broker in the rerun. Harm to that
+        // broker's topics is then not a side effect of a cure.
         let has_same_target = !kind.hits_controller() || self.base.cluster.dedicated_controllers > 0;
         for original in self.row.cells.iter().filter(|_| has_same_target && !kind.is_severe()) {
             if let Some(cell) = after.get(&original.subject).filter(|cell| is_casualty(original, cell)) {
@@ -333,7 +333,7 @@ impl<'a> Treatment<'a> {
 impl Search {
     /// Adds the proposed cures for a harmed cell, skipping those already known.
     fn add(&mut self, proposed: Vec<Cure>, kind: Kind, cell: &Cell) {
-        // Most outages under a severe failure have no cure, and single failures show those that have one.
+        // Skip reruns for most outages under severe failures: few have a cure, and single failures reveal those.
         let is_worth_a_trial = !kind.is_severe() || cell.has(Harm::Loss) || kind == Kind::ControllerAndBroker;
         for cure in proposed {
             let is_same = |known: &Cure| known.cause.text == cure.cause.text && operations(known).eq(operations(&cure));
@@ -345,8 +345,8 @@ impl Search {
     }
 }
 
-/// Completes a cure with the origin of the value it changes, changes to the defaults behind that value, and any disk
-/// changes it needs first.
+/// Completes a cure with the origin of the value it changes, changes to the broker defaults that the value inherits
+/// from, and any disk changes it needs first.
 fn complete(base: &Scenario, prerequisites: &Prerequisites<'_>, mut cure: Cure) -> Cure {
     let changed = operations(&cure).find(|operation| !matches!(operation, Operation::Provision { .. }));
     cure.cause.origin = changed.and_then(|operation| origins::trace(base, operation, &cure.cause.text));

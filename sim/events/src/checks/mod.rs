@@ -3,17 +3,17 @@
 use crate::history::At;
 
 mod advice;
+mod catalogue;
 mod caught;
-mod checks;
 mod clause;
 mod findings;
 mod unit;
 mod weakness;
 
 pub use advice::{advice_for_error, cause_of, with_advice};
+pub use catalogue::title;
+pub use catalogue::{Check, readable};
 pub use caught::{QUIRK_CHECKS, QuirkCheck};
-pub use checks::title;
-pub use checks::{Check, readable};
 pub use clause::Clause;
 pub use findings::{Count, Findings};
 pub use reports::verdict::Word;

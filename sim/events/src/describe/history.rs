@@ -12,7 +12,6 @@ use crate::history::{
 };
 
 impl Describer<'_> {
-    /// Describes an entry of the history.
     pub fn what(&self, what: &What) -> String {
         match what {
             What::ProducerOpened(config) => {

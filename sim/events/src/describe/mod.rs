@@ -102,7 +102,7 @@ fn listed(items: impl Iterator<Item = String>) -> String {
 
 /// Kafka's name of an error: `NOT_LEADER_OR_FOLLOWER`.
 pub fn error_name(error: ErrorCode) -> String {
-    // The only variant that is not named after Kafka's constant.
+    // Every other variant is named after Kafka's constant, and only needs its case converted.
     if error == ErrorCode::InvalidTopic {
         return "INVALID_TOPIC_EXCEPTION".to_owned();
     }

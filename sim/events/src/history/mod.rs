@@ -129,7 +129,6 @@ pub struct Entry {
     pub process: NodeId,
     /// The number of times that the process had been restarted before.
     pub incarnation: u32,
-    /// The kind of entry, with its details.
     pub what: What,
 }
 
@@ -247,7 +246,6 @@ impl SendsOk {
 /// The send did not take effect and never will.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SendFailed {
-    /// The id of the record that was not written.
     pub uid: Uid,
     /// The target partition, if the producer had chosen one.
     pub partition: Option<TopicPartition>,
@@ -258,7 +256,6 @@ pub struct SendFailed {
 /// The send may have taken effect, or may still.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SendUnknown {
-    /// The id of the record whose outcome is unknown.
     pub uid: Uid,
     /// The target partition, if the producer had chosen one.
     pub partition: Option<TopicPartition>,

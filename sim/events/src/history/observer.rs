@@ -45,7 +45,7 @@ pub enum Traffic<'a> {
 }
 
 impl Traffic<'_> {
-    /// Whether the event has no content, or is error-free Produce or Fetch traffic. Most traffic is routine.
+    /// Whether the event carries no message, or is error-free Produce or Fetch traffic. Most traffic is routine.
     #[inline]
     pub fn is_routine(self) -> bool {
         match self {
@@ -105,7 +105,7 @@ pub trait Observer {
     fn traffic(&mut self, _at: At, _link: Link, _traffic: Traffic<'_>) {}
 
     /// Called about once a second, between the state machines' steps. `awaited` lists the consumers whose programs are
-    /// waiting for records in vain. `hindered` lists the nodes with an active link, disk or clock fault.
+    /// waiting in a poll and get no records. `hindered` lists the nodes with an active link, disk or clock fault.
     fn tick(&mut self, _at: At, _awaited: &[NodeId], _hindered: &[NodeId]) {}
 
     /// A node's files now take up `bytes` bytes of its disk, of which `segments` bytes are log segments.

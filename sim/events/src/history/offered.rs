@@ -7,7 +7,6 @@ use reports::record_counts::Cause;
 
 use super::SimTime;
 
-/// The load of one trial.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct OfferedLoad {
     /// The time from which the producers' schedules are counted.
@@ -30,7 +29,6 @@ pub struct Unsent {
 }
 
 impl OfferedLoad {
-    /// Adds records that were never sent.
     pub fn add_unsent(&mut self, topic: &str, cause: Cause, at: SimTime, records: u64) {
         if records > 0 {
             self.unsent.push(Unsent {

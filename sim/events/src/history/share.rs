@@ -37,7 +37,6 @@ impl ShareEvent {
     }
 }
 
-/// The kinds of [`ShareEvent`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ShareStep {
     /// The consumer was opened with these settings.

@@ -174,8 +174,8 @@ impl Attempt {
         }
     }
 
-    /// If `next` may overlap this attempt, the delay between their starts. Client libraries handle cluster faults in
-    /// the background, so they can do that while a long fault waits for a timeout.
+    /// If `next` may overlap this attempt, the delay between their starts. Client libraries recover from a cluster
+    /// fault in the background, so that recovery can overlap a long attempt that only waits for a timeout.
     pub fn lead_over(&self, next: &Attempt) -> Option<Duration> {
         let is_routine = self.kind.area() == Area::Cluster && self.is_unlikely() && !self.kind.is_combination();
         let leaves_connections = matches!(next.kind.area(), Area::Service | Area::Dependency)

@@ -82,7 +82,8 @@ impl Search {
         }
     }
 
-    /// Extends the scenario beyond faults that end at `end`, if its command allows that. Returns the new duration.
+    /// Extends the scenario past faults that end at `end`, unless its `[command]` sets its length. Returns the
+    /// duration.
     pub(super) fn fit(&self, scenario: &mut Scenario, end: Duration, extra_settle: Duration) -> Duration {
         let duration = match (self.subjects.command, &mut scenario.command) {
             (Some(run), Some(command)) if run.is_load => {
@@ -140,7 +141,7 @@ fn moved(fault: &PlannedFault, origin: Duration, random: &mut Random) -> Planned
     let mut moved = fault.clone();
     moved.at += origin;
     moved.until = fault.until.map(|until| until + origin);
-    // A program's actions after a Kafka response may not be visible on the network, so only a delay can target them.
+    // What a program does after a Kafka response may cause no traffic to trigger on, so aim at it with a random delay.
     if let Some(TriggerCounter::ResponsesTo(..)) = fault.timing.when.as_ref().map(|trigger| &trigger.counter) {
         moved.timing.delay = Duration::from_millis(DELAYS[random.below(DELAYS.len() as u64) as usize]);
     }

@@ -41,9 +41,9 @@ use packing::Budget;
 use subjects::Subjects;
 pub use subjects::{single_instance_reasons, unused_databases, with_second_instances};
 
-/// A trial of randomly drawn attempts gets no further group once its groups take longer than this.
+/// A random trial gets no further group of overlapping attempts once its groups take longer than this.
 const DRAWN_SPAN: Duration = seconds(40);
-/// The minimum of a command's load that must remain for an attempt that begins after the scenario's duration.
+/// An attempt may begin after the scenario's duration only if the `[command]` still sends load for this long.
 const MIN_LOAD: Duration = seconds(5);
 
 #[derive(Clone, Debug, Default)]
@@ -147,8 +147,8 @@ impl Search {
         self.order = Order::new(&self.attempts, self.budget, seed, &tried, repeats_opening);
     }
 
-    /// Builds the trial with this number. `random` draws the faults of unlisted trials, and adds jitter to those of
-    /// listed ones.
+    /// Builds the trial with this number. If the trial is listed in `Order`, `random` only adds jitter to its faults.
+    /// Otherwise it draws them.
     pub fn trial(&self, number: u64, random: &mut Random) -> Derived {
         let groups = match self.order.source(number) {
             TrialSource::Listed(attempts) => attempts.iter().map(|attempt| vec![*attempt]).collect(),
@@ -171,7 +171,7 @@ impl Search {
                 group.extend(self.draw_beside(&group, random));
             }
             if group.is_empty() {
-                // None of the selected kinds may overlap.
+                // No attempt of the selected kinds may overlap another, so run a single one.
                 return vec![vec![random.below(self.attempts.len() as u64) as usize]];
             }
             span += group

@@ -29,13 +29,13 @@ pub(super) const OPENING: [Part; 8] = [
 /// Routine faults share a trial of up to this length regardless of cost, so that even a hunt of a few trials covers
 /// them all.
 const ROUTINE_TRIAL: Duration = seconds(110);
-/// The number of programs that a classic kind targets in the first pass. With brief attempts, it targets
-/// `BRIEF_CLASSIC_TARGETS` steps instead.
+/// The number of attempts of each `Weight::Classic` kind in the first pass. If the attempts are brief, the kind gets
+/// `BRIEF_CLASSIC_TARGETS` instead.
 const CLASSIC_TARGETS: usize = 2;
 const BRIEF_CLASSIC_TARGETS: usize = 5;
 const BRIEF_SPAN: Duration = seconds(10);
-/// The maximum random factor applied to each score in the first pass (`LATER_SPREAD` applies afterwards). It is less
-/// than the ratio between two levels of [`Importance`].
+/// The maximum random factor applied to each score in the first pass (`LATER_SPREAD` applies afterwards). It is below
+/// the ratio between two levels of [`Importance`], so chance alone cannot swap them.
 const FIRST_PASS_SPREAD: f64 = 1.9;
 const LATER_SPREAD: f64 = 4.0;
 

@@ -94,8 +94,8 @@ impl Budget {
         if let [first, others @ ..] = attempts
             && first.kind == Kind::NewPartition
         {
-            // Other attempts cost nothing while this one waits. But a new partition excuses some reordering, so admit
-            // only those unlikely to find anything.
+            // Other attempts are free while clients discover the new partition. But the checks then excuse some
+            // reordering, which could hide a bug, so admit only attempts that are unlikely to find anything.
             return span <= first.length && others.iter().all(is_unlikely);
         }
         let last_rest = attempts.last().map(|last| last.span().saturating_sub(last.length));
@@ -138,8 +138,8 @@ fn may_follow(earlier: &Attempt, later: &Attempt) -> bool {
     let erases = matches!(later.kind, Kind::TopicRecreated | Kind::RetentionOvertakes);
     // A new partition moves keys, which would hide an earlier reordering.
     let moves_keys = later.kind == Kind::NewPartition;
-    // Attempts must agree on second instances, since one could take over the work that a fault targets. Cluster faults
-    // are exempt, because they reach both instances.
+    // Attempts must agree on which program has a second instance, since an extra one could take over the work that a
+    // fault targets. Cluster faults are exempt, because they reach both instances.
     let suits_any = |attempt: &Attempt| {
         attempt.kind.area() == Area::Cluster && !attempt.kind.is_combination() && attempt.restarted().next().is_none()
     };

@@ -30,11 +30,11 @@ fn step(last: u64, count: u32) -> Step {
 }
 
 fn updates(count: u32) -> Updates {
-    let mut updates = Updates::default();
-    updates.step = step(20, count);
-    updates.changes = 2;
-    updates.last_change = at(20);
-    updates
+    Updates {
+        step: step(20, count),
+        changes: 2,
+        last_change: at(20),
+    }
 }
 
 /// An observation of a transactional service that joins once and then works until the end. For each record, it reads

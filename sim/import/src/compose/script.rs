@@ -146,7 +146,7 @@ impl Reader<'_> {
         };
         match script {
             Some(script) if depth < MAX_DEPTH => {
-                // Charge for the script's length, including comments, since a script may be read many times.
+                // Count the script's length, with comments, towards `MAX_WORDS`, since it may be read many times.
                 self.words += script.len() / 100;
                 self.block(&statements(&script), depth + 1);
             }

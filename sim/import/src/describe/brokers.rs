@@ -49,7 +49,7 @@ pub(super) fn add(description: &Description<'_>, path: &str, found: &mut Found) 
         }
         overlay(config, &internal_sizes(description));
     }
-    // A file without a broker id applies to all brokers.
+    // A file without a broker id applies to all brokers, so drop its settings that any broker shows as unset.
     for node in found.settings.iter_mut().filter(|node| is_broker(node)) {
         for broker in description.brokers.values() {
             node.properties

@@ -79,8 +79,8 @@ pub(super) fn read<'a>(
             {
                 listing.names.push(name);
             }
-            // Kafka 4 also lists removed settings that are still configured, but as sensitive, because it does not know
-            // their type. These say nothing about the release.
+            // Infer the release only from non-sensitive settings. Kafka 4 lists removed settings that are still
+            // configured as sensitive, so those do not indicate an older release.
             if line.text.contains(" sensitive=false") {
                 found.note_release(&line.location(), Release::of_setting(name, value));
             }

@@ -36,7 +36,7 @@ pub(super) fn add(name: &str, mut group: Group<'_>, found: &mut Found) {
     let shown = consumer_config(name, &group, is_assignor_shown, found);
     let mut added = Vec::new();
     for &(library, members) in &parts {
-        // Skip a settings file that matches the library of other members of the group.
+        // A settings file of this group is not for these members if it matches only other members' library.
         let is_for_others = |settings: &Settings| {
             let configured = settings.client.or_else(|| suggested(settings));
             let fits = |shown: Option<Library>| {

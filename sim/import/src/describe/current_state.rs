@@ -78,8 +78,10 @@ pub(super) fn lags(description: &Description<'_>) -> Vec<Lag> {
 pub(super) fn entry(name: &str, topic: &Topic<'_>, partitions: u32, like: Option<&str>) -> Option<DescribedTopic> {
     let state = &topic.state;
     let column = |list: fn(&Partition<'_>) -> Vec<u32>| Vec::from_iter(state.iter().map(list));
-    let mut entry = DescribedTopic::default();
-    entry.like = like.map(str::to_owned);
+    let mut entry = DescribedTopic {
+        like: like.map(str::to_owned),
+        ..DescribedTopic::default()
+    };
     let replicas = column(|partition| partition.replicas.clone());
     if like.is_some() || replicas != topic.replicas {
         entry.replicas = replicas;

@@ -47,10 +47,11 @@ pub(super) fn reduce(description: &mut Description<'_>, racks: &Racks, found: &m
     description.groups.retain(|name, _| kept.contains(name));
     let models = BTreeMap::from_iter(kept.iter().rev().map(|name| (&groups[name], *name)));
     for (name, topics) in subscriptions.into_iter().filter(|(name, _)| !kept.contains(name)) {
-        let mut entry = DescribedGroup::default();
-        entry.name = name.to_owned();
-        entry.like = models[&groups[name]].to_owned();
-        entry.topics = topics.into_iter().map(str::to_owned).collect();
+        let entry = DescribedGroup {
+            name: name.to_owned(),
+            like: models[&groups[name]].to_owned(),
+            topics: topics.into_iter().map(str::to_owned).collect(),
+        };
         found.described.groups.push(entry);
     }
     let max = cap(

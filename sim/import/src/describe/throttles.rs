@@ -32,11 +32,12 @@ pub(super) fn take(description: &mut Description<'_>, found: &mut Found) {
     for (broker, topic, config) in owners {
         for property in SETTINGS.iter().filter_map(|name| config.remove(name)) {
             if !property.value.is_empty() && property.value != i64::MAX.to_string() {
-                let mut throttle = Throttle::default();
-                throttle.broker = broker;
-                throttle.topic = topic.map(str::to_owned);
-                throttle.setting = property.name;
-                throttle.value = property.value;
+                let throttle = Throttle {
+                    broker,
+                    topic: topic.map(str::to_owned),
+                    setting: property.name,
+                    value: property.value,
+                };
                 throttles.push(throttle);
             }
         }

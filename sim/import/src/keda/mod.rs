@@ -302,7 +302,7 @@ fn consumer<'a>(
             return Ok(None);
         }
     };
-    // A consumer whose own file names no topics reads all of them.
+    // A consumer whose own file names no topics already reads every topic, so leave its list empty.
     let has_list = members.is_empty() || !found.settings[index].topics.is_empty();
     for &topic in topics {
         let read = &mut found.settings[index].topics;

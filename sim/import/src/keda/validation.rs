@@ -11,7 +11,7 @@ use crate::message::Message;
 use crate::placeholders::is_unresolved;
 use crate::yaml::Node;
 
-/// The name is limited because it becomes the value of a Kubernetes label.
+/// The maximum length of a `ScaledObject`'s name, which becomes the value of a Kubernetes label.
 const MAX_NAME_LEN: usize = 63;
 
 const NUMBERS: [&str; 8] = [

@@ -38,7 +38,7 @@ fn is_target(object: &Node, resource: &Node) -> bool {
     identity.is_some() && identity == target(object) && may_share_namespace(object, resource)
 }
 
-/// A resource without a namespace gets one when it is applied.
+/// Whether two resources may be in one namespace. One that states none may be applied to any.
 fn may_share_namespace(one: &Node, other: &Node) -> bool {
     let both = one
         .text_at("metadata.namespace")

@@ -52,7 +52,6 @@ impl Patch {
         patch
     }
 
-    /// The paths of the changed files.
     pub fn paths(&self) -> impl Iterator<Item = &Path> {
         self.files.iter().map(|(path, _)| path.as_path())
     }

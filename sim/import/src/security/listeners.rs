@@ -70,7 +70,7 @@ impl<'a> Listener<'a> {
 
     /// The values of `listener.name.NAME.KEY` and `listener.name.NAME.MECHANISM.KEY`, the last in the file first.
     pub fn prefixed(&self, key: &str) -> Vec<&'a str> {
-        // In an environment variable, a `_` in the listener's name cannot be told from a dot.
+        // Compare names with `_` and `-` turned into dots, since an environment variable writes all three as `_`.
         let dotted = |name: &str| name.to_lowercase().replace(['_', '-'], ".");
         let names = ["", "plain.", "scram.sha.256.", "scram.sha.512.", "oauthbearer."]
             .map(|mechanism| format!("listener.name.{}.{mechanism}{key}", dotted(self.name)));

@@ -265,7 +265,7 @@ fn bytes(text: &str) -> Option<String> {
     .map(|size| size.to_string())
 }
 
-/// `90s`, or `PT1M30S`.
+/// Converts a duration such as `90s` or `PT1M30S` to milliseconds.
 fn millis(text: &str) -> Option<String> {
     const UNITS: [(&str, f64); 7] = [
         ("NS", 1e-6),

@@ -18,7 +18,7 @@ use crate::storage::Storage;
 use crate::yaml::Node;
 use crate::{unread, zookeeper};
 
-/// The warning about racks, which the outputs of Kafka's tools can make obsolete.
+/// The warning that racks were left out. It is withdrawn if another input, such as a tool's output, gives the racks.
 pub(crate) const RACKS_LEFT_OUT: &str = "left out `spec.kafka.rack`";
 
 /// Fields that are left out harmlessly, because a drill does not need them or gets them elsewhere, each with its hint.

@@ -15,10 +15,12 @@ pub(super) fn read(documents: &[(&Source, Node)]) -> Option<Strimzi> {
     resources.sort_by_key(|resource| resource.text_at("kind") != Some("Kafka"));
     let first = |path| resources.iter().find_map(|resource| resource.text_at(path));
 
-    let mut names = Strimzi::default();
-    names.cluster = resources.iter().find_map(|resource| cluster(resource))?.to_owned();
-    names.namespace = first("metadata.namespace").map(str::to_owned);
-    names.api_version = first("apiVersion").unwrap_or(API_VERSION).to_owned();
+    let mut names = Strimzi {
+        cluster: resources.iter().find_map(|resource| cluster(resource))?.to_owned(),
+        namespace: first("metadata.namespace").map(str::to_owned),
+        api_version: first("apiVersion").unwrap_or(API_VERSION).to_owned(),
+        ..Strimzi::default()
+    };
     for resource in &resources {
         let name = resource.text_at("metadata.name").unwrap_or_default();
         match resource.text_at("kind") {

@@ -310,8 +310,8 @@ proptest! {
 
     #[test]
     fn a_damaged_file_keeps_its_secrets(file in 0..3_usize, at: Index, cut in 0..3_usize, new in "[-\n :&*$#'\"{}\\[\\]é0]{0,2}") {
-        // Remove the secret default: only its placeholder's name marks it as a secret, and the damage may hit that
-        // name.
+        // Remove the secret in `${NAME:hunter2}`: only NAME marks it as a secret, and the random damage may change
+        // NAME.
         let mut text = [COMPOSE, SPRING, STRIMZI][file].replace(":hunter2}", "}");
         let at = at.index(text.len() - cut);
         text.replace_range(at..at + cut, &new);

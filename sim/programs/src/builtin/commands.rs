@@ -36,8 +36,8 @@ pub fn install(scenario: &Scenario, time: Time, commands: &mut [Option<Command>]
         match &scenario.read_by(purpose) {
             Some(RowSource::Database(requested)) => {
                 match databases::commands::query_plan(scenario, requested, time) {
-                    // The user did not ask for this query, so do not fail. It then lists nothing, and the checks report
-                    // that if they need it.
+                    // The user did not ask for this query, so skip it instead of failing. It then returns no rows, and
+                    // a check that needs those rows reports their absence.
                     Err(_) if matches!(purpose, Query::Store(_)) => continue,
                     plan => set_builtin(command, query::KIND, &plan?)?,
                 }
@@ -64,8 +64,8 @@ pub fn install(scenario: &Scenario, time: Time, commands: &mut [Option<Command>]
 pub fn set_builtin(command: &mut Command, kind: &str, plan: &impl Serialize) -> io::Result<()> {
     command.argv = vec![env::current_exe()?.into(), ARGUMENT.into(), kind.into()];
     command.plan = Some(serde_json::to_vec(plan)?);
-    // To delay a purge, the allocator reads the clock, which advances virtual time. When that happens depends on the
-    // heap, and so on the length of this executable's path.
+    // Make the allocator free memory at once. To delay that, it would read the clock, which advances virtual time, at
+    // moments that depend on the heap. The trial would then vary with the length of this executable's path.
     command.env.push(("MIMALLOC_PURGE_DELAY".to_owned(), "0".to_owned()));
     // A built-in program starts faster than a snapshot can be restored.
     command.wants_snapshot = false;

@@ -93,8 +93,8 @@ fn plan(mut server: Command, group: &ProgramGroup, number: u32, wall_clock: u64)
 
 fn explain(cause: &io::Error, log: &Path) -> io::Error {
     let mut text = cause.to_string();
-    // Quote the end of the log, which is deleted with the unfinished entry. The error for an exit already includes it,
-    // but that for a timeout does not.
+    // Quote the end of the log, since the log is deleted with the unfinished cache entry. Only a timeout needs this:
+    // the error for an exit already includes the last lines.
     if cause.kind() == io::ErrorKind::TimedOut {
         let output = fs::read(log).unwrap_or_default();
         let output = String::from_utf8_lossy(&output);

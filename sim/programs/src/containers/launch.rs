@@ -123,7 +123,7 @@ fn mounts(instance: &str, group: &ProgramGroup, image: &Image, directory: &Path)
 
 /// Checks that `source` can be bind-mounted. `covered` is the image's own file or folder at the mount's target.
 fn check_bind_mount(source: &Path, covered: Option<&Metadata>) -> Result<(), String> {
-    // A database that has run in Docker leaves a folder that belongs to another user.
+    // A data folder is often unreadable because a database that ran in Docker created it as another user.
     let unreadable = |cause| format!("{cause}\n  hint: make it readable, or give only the target for an empty volume");
     let mismatch = |problem: &str| Err(format!("{problem}\n  hint: correct that item of `volumes`"));
     let covers_file = covered.is_some_and(Metadata::is_file);

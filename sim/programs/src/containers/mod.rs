@@ -112,8 +112,8 @@ pub fn digests(scenario: &Scenario) -> io::Result<Vec<(String, String)>> {
     Ok(digests)
 }
 
-/// The user's files that a cached first start may have read. They are listed here because trials do not read them
-/// again.
+/// The mounted files that a container may have read at its first start, whose result is cached. Trials do not read
+/// these files again, so the programs' fingerprint would otherwise miss them.
 #[cfg(virtual_time)]
 pub fn init_scripts(scenario: &Scenario) -> impl Iterator<Item = PathBuf> {
     let groups = scenario.programs.iter().filter(|group| group.caches_first_start());

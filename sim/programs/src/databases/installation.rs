@@ -26,7 +26,7 @@ impl Installation {
     }
 }
 
-/// Looks in `first`, on the path, and where distributions keep servers off the path.
+/// Searches the folder `first`, then `PATH`, then the folders outside `PATH` where distributions install servers.
 pub(crate) fn search(first: Option<PathBuf>, names: &[&'static str], package: &'static str) -> Result<PathBuf, Error> {
     let path = env::var_os("PATH").unwrap_or_default();
     let folders = first

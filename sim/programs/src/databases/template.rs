@@ -31,7 +31,7 @@ pub(crate) fn get(recipe: &Recipe<'_>, server: &Server) -> Result<PathBuf, Error
         Ok(setup)
     };
     let mut setup = build(LEAD)?;
-    // If the scripts slept past the trial's start, rebuild earlier, so that no row is dated in the trial's future.
+    // If the scripts ran past the trial's start, rebuild with an earlier clock, so that no row is dated in the future.
     if setup.elapsed.get() > LEAD {
         setup = build(LEAD + setup.elapsed.get())?;
     }

@@ -1,7 +1,7 @@
 //! The TLS and SASL layer between a client's socket and the simulated world.
 //!
-//! Login frames are handled here. The world only simulates the delivery of a placeholder for each to the broker, and is
-//! told the result.
+//! Login frames are answered here, and never enter the world. The world only simulates each frame's trip to the broker,
+//! using a placeholder, and is then told the result of the login.
 
 use std::time::Instant;
 

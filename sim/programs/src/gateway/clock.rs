@@ -52,7 +52,7 @@ mod tests {
         reactor.note_emission(SimTime(1_900));
         assert_eq!(reader.time_of_output(after(100)), SimTime(1_900));
         assert_eq!(reader.time_of_output(after(2_000)), SimTime(3_000));
-        // The pacing time must ignore emissions, or the world's lead would accumulate.
+        // `time` paces the world, and must ignore emissions, or the world would run ever further ahead of the host.
         assert_eq!(reactor.time(after(100)), SimTime(1_100));
     }
 }

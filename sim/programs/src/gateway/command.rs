@@ -154,8 +154,8 @@ pub(crate) struct Sink {
     log: Option<File>,
     echo: Box<dyn Write + Send>,
     redactor: Option<Redactor>,
-    /// The end of the stream, which is only redacted at exit. The redactor may hold back trailing bytes, and the text
-    /// that announces readiness need not be followed by a newline.
+    /// The end of the stream, which is not redacted until the command exits. It is searched for the text that announces
+    /// readiness, which the redactor might hold back if no newline follows.
     pub tail: Tail,
 }
 

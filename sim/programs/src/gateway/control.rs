@@ -1,7 +1,8 @@
 //! The control endpoint: JSON over HTTP, one request per connection. Without a [`Token`], it listens only on loopback.
 //!
-//! A web page must not be able to inject faults. Browsers mark their requests with `Origin` or `Sec-Fetch-Site`, cannot
-//! send `application/json` elsewhere without a preflight, and name a rebound domain in `Host`. Each of these is refused.
+//! A web page must not be able to inject faults. So a request is refused if it has a browser's `Origin` or
+//! `Sec-Fetch-Site` header, or a `Host` that is not loopback (DNS rebinding). A body must be `application/json`, which
+//! a page cannot send to another site without a preflight.
 
 use std::io::{self, Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpStream};

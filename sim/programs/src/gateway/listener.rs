@@ -81,7 +81,8 @@ impl Listener {
             (State::Refusing(_), false) if !self.stays_bound => State::Released,
             (State::Listening(socket), false) => {
                 registry.deregister(&mut SourceFd(&socket.as_raw_fd()))?;
-                // A child that is being spawned may hold a copy of the socket for a moment, which would keep it listening.
+                // Shut down before closing: a child being spawned may briefly hold a copy of the socket, which would
+                // keep listening.
                 let _ = socket.shutdown(Shutdown::Read);
                 drop(socket);
                 if self.stays_bound {

@@ -1,5 +1,5 @@
-//! The world's end of the real-time gateway. The simulator fakes every clock on the world's thread, so that thread can
-//! only wait by blocking on the reactor.
+//! The world's end of the real-time gateway. The simulator fakes every clock on the world's thread, so that thread
+//! cannot sleep. Instead it blocks until the reactor, the I/O thread, tells it to continue.
 
 use std::collections::VecDeque;
 use std::sync::mpsc::{Receiver, Sender};

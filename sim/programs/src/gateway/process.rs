@@ -19,7 +19,7 @@ use crate::gateway::lines::{Lines, Splitter};
 use crate::gateway::tail::Tail;
 
 /// The script of the keeper shell. Daemons leave the process group, so it also searches `/proc`, if available, for
-/// processes that inherited the marker variable.
+/// processes that inherited the variable named by `$1`, which is unique to this run.
 const KEEPER: &str = r#"trap '' HUP INT TERM; echo; read _
 for file in $(grep -lszx "$1=1" /proc/[0-9]*/environ); do pid=${file#/proc/}; kill -9 "${pid%/*}"; done
 kill -9 0"#;
@@ -153,7 +153,7 @@ impl Drop for Process {
         self.kill();
         let _ = self.child.wait();
         let _ = self.keeper.wait();
-        // A process that escaped the keeper may hold the pipes for ever.
+        // Limit the wait, since a process that the keeper shell failed to kill may hold the output pipes for ever.
         let deadline = Instant::now() + Duration::from_secs(2);
         while !self.is_gone() && Instant::now() < deadline {
             thread::sleep(Duration::from_millis(1));

@@ -1,7 +1,7 @@
 //! Assigns stable identities to the findings about real programs.
 //!
-//! Projects commit these identity strings in `known-findings.toml`. When a finding's step is renamed, the old name is
-//! kept as its former step, so that an accepted finding does not show up as new.
+//! Projects commit these identity strings in `known-findings.toml`. An identity includes the finding's failed step.
+//! When a release renames a step, the old name is kept too, so that an accepted finding does not show up as new.
 
 mod libraries;
 mod pipelines;
@@ -23,7 +23,7 @@ pub(super) fn identify(outcome: &mut Outcome, scenario: &Scenario, distinct: &[D
     if outcome.judgement.word != Word::Violation {
         return;
     }
-    // A few cluster rules report findings that are not in `distinct`, so add those too.
+    // `distinct` lacks the findings of a few rules about the cluster, so add those from the outcome.
     let is_listed = |kept: &Finding| distinct.iter().any(|one| one.finding.signature() == kept.signature());
     let unlisted = outcome.findings.kept().iter().filter(|kept| !is_listed(kept));
     let mut all = Vec::from_iter(distinct.iter().map(|one| (&one.finding, Some(one))));
@@ -51,7 +51,7 @@ pub(super) fn identify(outcome: &mut Outcome, scenario: &Scenario, distinct: &[D
         };
         about.fault = fault.map(|index| outcome.plan[index].fault.entry().key.name.to_owned());
         about.library_bug = distinct.and_then(|one| libraries::known_bug(one, outcome.observation.as_ref()?));
-        // Prefer the recorded fault, since only the hunt that derived a fault knows its kind.
+        // Prefer the fault recorded in the scenario's `failure`: only the hunt that derived the fault knew its kind.
         if let Some(failure) = &scenario.failure
             && failure.finding.as_ref().is_some_and(|title| about.has_title(title))
         {
@@ -67,24 +67,26 @@ pub(super) fn identify(outcome: &mut Outcome, scenario: &Scenario, distinct: &[D
 }
 
 fn identity(scenario: &Scenario, finding: &Finding, distinct: Option<&Distinct>) -> Identity {
-    let mut identity = Identity::default();
-    identity.check = finding.check.name().to_owned();
-    identity.step = match (distinct.and_then(|one| one.step.as_ref()), finding.clause) {
-        (Some(step), _) => words(step),
-        // Identify a lost write by the setting that allowed the loss, since that is what an engineer would change.
-        (None, Some(clause)) if finding.check == Check::LostWrite && clause != Clause::AfterLoss => {
-            AllowedCount::reason(clause.sentence()).to_owned()
-        }
-        (None, _) if finding.shape.is_empty() => words(&FailedStep::Unseen),
-        (None, _) => finding.shape.clone(),
+    let mut identity = Identity {
+        check: finding.check.name().to_owned(),
+        step: match (distinct.and_then(|one| one.step.as_ref()), finding.clause) {
+            (Some(step), _) => words(step),
+            // Identify a lost write by the setting that allowed the loss, since that is what an engineer would change.
+            (None, Some(clause)) if finding.check == Check::LostWrite && clause != Clause::AfterLoss => {
+                AllowedCount::reason(clause.sentence()).to_owned()
+            }
+            (None, _) if finding.shape.is_empty() => words(&FailedStep::Unseen),
+            (None, _) => finding.shape.clone(),
+        },
+        ..Identity::default()
     };
     let Some(distinct) = distinct else { return identity };
     identity.pipeline = distinct
         .pipeline
         .map(|index| pipelines::name(&scenario.pipelines, index));
     identity.program = distinct.program.as_ref().map(|name| service(scenario, name).to_owned());
-    // These findings are the same bug with or without a fault. Their identity ignores the difference, so that shrinking
-    // may remove the last fault.
+    // These findings are the same bug with or without a fault, so their step is not marked as fault-free. Otherwise the
+    // identity would change when shrinking removes the last fault.
     let is_self_explanatory = finding.check == Check::CommandFailed
         || distinct.step.is_none()
             && distinct.pipeline.is_none()

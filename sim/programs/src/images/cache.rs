@@ -96,7 +96,7 @@ impl Cache {
         let size = size_of_tree(built)?;
         fs::write(built.join(SIZE), size.to_string())?;
         self.evict_for(size)?;
-        // Remove anything that an interrupted `rm -r` has left.
+        // Clear the target first, since an interrupted `rm -r` of the cache may have left part of an entry there.
         remove(&self.path(key))?;
         fs::rename(built, self.path(key))?;
         Ok(Entry::open(self.path(key))?)

@@ -18,7 +18,7 @@ use crate::images::{compression, digest, engine, manifest, paths};
 /// The names of the files in an image's cache entry.
 const ROOT: &str = "root";
 const DESCRIPTION: &str = "image.json";
-/// The file in an alias entry that holds the digest of the image's own entry.
+/// The only file of an alias entry, a cache entry that maps a cheap key to an image. It holds the image's digest.
 const DIGEST: &str = "digest";
 
 /// Creates the progress bar for a slow step, such as `unpacking`. Not called for a cached image.
@@ -68,7 +68,8 @@ impl Image {
     /// Opens an image from the user's docker or podman.
     pub fn from_engine(name: &str, cache: &Cache, progress: Progress<'_>) -> Result<Image, Error> {
         let (engine, id) = engine::find(name)?;
-        // The id needs an alias, since with containerd's store it is not the digest of the configuration.
+        // Images are cached by their configuration's digest. With containerd's store the id differs from that, so map
+        // it through an alias.
         Image::via_alias(&format!("{engine} {id}"), cache, |archive| {
             let bar = progress("exporting");
             engine::save(engine, &id, &archive)?;
@@ -97,7 +98,7 @@ impl Image {
         candidates.any(|path| self.resolve(&path).is_ok_and(|path| self.root.join(path).is_file()))
     }
 
-    /// Opens an image through the alias `key`, for sources whose digest is costly to compute. If it is not cached,
+    /// Opens the cached image whose digest is stored under `key`, which avoids computing that digest. If there is none,
     /// calls `fetch` with a temporary file.
     fn via_alias(key: &str, cache: &Cache, fetch: impl FnOnce(File) -> Result<Image, Error>) -> Result<Image, Error> {
         if let Some(alias) = cache.get(key)

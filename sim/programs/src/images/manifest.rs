@@ -159,7 +159,7 @@ fn descend(blobs: &Blobs, top: Descriptor) -> Result<Manifest, Error> {
         }
         let mut choices = node.manifests.unwrap_or_default();
         choices.truncate(MAX_DESCRIPTORS);
-        // An index also lists the platforms that were not pulled.
+        // Skip the platforms that the index lists but that were not pulled.
         choices.retain(|choice| choice.blob().is_ok_and(|blob| blobs.has(&blob)));
         // Prefer the lowest variant, which every machine can run, unlike `amd64/v3` for example.
         choices.sort_by_key(|choice| choice.platform.as_ref().and_then(|platform| platform.variant.clone()));

@@ -21,7 +21,8 @@ pub(crate) fn settings<'a>(
     // Nodes do not log in to each other, so ANONYMOUS has to be a super user. No client may log in under that name.
     users.remove(ANONYMOUS);
     let accounts = Vec::from_iter(users.iter().map(|user| format!(r#""user_{user}"="{PASSWORD}""#)));
-    // Keep only the super users who can log in. Their names cannot contain the separator of `super.users`.
+    // Keep only the super users who can log in, since only their names are sure not to contain `;`, the list's
+    // separator.
     let declared = authorizer.super_users.iter().map(String::as_str);
     let super_users = declared
         .filter(|user| users.contains(user))

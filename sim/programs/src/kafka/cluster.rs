@@ -52,7 +52,7 @@ const FIRST_ADVERTISED_PORT: u16 = 19_801;
 
 pub(crate) type Placement = BTreeMap<TopicName, Vec<Vec<NodeId>>>;
 
-/// The choices that the model made while booting, which the real nodes are made to repeat.
+/// The choices that the simulated cluster (the model) made while booting, which the real nodes are made to repeat.
 #[derive(Default)]
 pub struct Layout {
     /// The replicas of each partition, by topic.
@@ -175,8 +175,9 @@ impl Cluster {
         Ok(argv)
     }
 
-    /// Makes the model's first controller start as a candidate, after it has been formatted. Until their first
-    /// election, voters fetch from each other without pausing, which would double the CPU time of the cluster's start.
+    /// Makes the node that the simulated cluster elected start as a candidate, so that it wins at once. Call after
+    /// formatting. Until their first election, voters fetch from each other without pausing, which would double the CPU
+    /// time of the cluster's start.
     pub fn nominate_controller(&self, folder: &Path) -> io::Result<()> {
         let Some(node) = self.nodes.iter().find(|node| Some(node.id) == self.layout.controller) else {
             return Ok(());

@@ -52,8 +52,8 @@ pub(crate) fn internal_value(version: KafkaVersion, bytes: u64) -> Option<String
     (bytes < minimum(version)).then(|| bytes.to_string())
 }
 
-/// The change to `internal.segment.bytes` that must accompany a change to `segment.bytes`, which it would otherwise
-/// override.
+/// The change to `internal.segment.bytes` that must accompany a change to `segment.bytes`. Without it, the old internal
+/// value would override the new size.
 pub(crate) fn internal_change(
     version: KafkaVersion,
     changes: &[(String, ConfigChange)],

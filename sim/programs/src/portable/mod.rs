@@ -23,7 +23,7 @@ use crate::gateway::expand;
 pub use origin::relative;
 pub use secrets::{Values, inherited as inherited_secrets};
 
-/// The machine-specific folder and secrets that [`detach`] removed from the scenarios of one origin.
+/// The machine-specific folder and secrets that [`detach`] removed from the scenarios of one source file (`origin`).
 #[derive(Clone)]
 struct Local {
     folder: PathBuf,
@@ -60,8 +60,8 @@ pub fn detach(loaded: &mut Loaded, command: Option<MainCommand>) -> io::Result<(
         (name, folder)
     } else {
         if !has_own_programs && origin::repository(&current).is_some_and(|root| !file.starts_with(root)) {
-            // Anchor the origin in the current repository: the command belongs to it, while the cluster's scenario file
-            // lies outside.
+            // The scenario file lies outside the current repository, but the command belongs to it. So treat the file
+            // as if it were in the current folder.
             file = current.join(file.file_name().unwrap_or_default());
         }
         let name = origin::of(&file, &current).to_string_lossy().into_owned();
@@ -92,7 +92,7 @@ pub fn detach(loaded: &mut Loaded, command: Option<MainCommand>) -> io::Result<(
 
     let mut locals = locals();
     if locals.get(&name).is_some_and(|known| known.folder != folder) {
-        // Findings from two clones are loaded at once, so use the absolute path to tell their origins apart.
+        // Another clone's scenario with the same origin is already loaded, so use the absolute path to tell them apart.
         name = folder
             .join(Path::new(&name).file_name().unwrap_or_default())
             .to_string_lossy()
@@ -187,7 +187,7 @@ fn fill_placeholders(texts: &[(Role, String)], secrets: &mut Values) -> io::Resu
 /// Adds secrets from the environment that a shell has expanded into a command, named after their variables.
 fn collect_inherited(scenario: &Scenario, texts: &[(Role, String)], secrets: &mut Values) {
     for (name, value) in secrets::inherited() {
-        // Passwords of `[security]` users follow a stricter rule: a scenario that contains one is rejected.
+        // Skip the passwords of `[security]` users: a scenario that contains one is rejected instead.
         let is_candidate = !detect::is_ordinary_word(&value) && !is_password_variable(scenario, &name);
         if is_candidate && texts.iter().any(|(_, text)| text.contains(&value)) {
             let is_entire_value = env::var(&name).is_ok_and(|whole| whole == value);

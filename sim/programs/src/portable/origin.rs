@@ -25,8 +25,8 @@ pub(super) fn find(origin: &Path, file: &Path, current: &Path) -> Option<PathBuf
     let suffixes: Vec<PathBuf> = (0..origin.iter().count())
         .map(|skipped| origin.iter().skip(skipped).collect())
         .collect();
-    // A hunt may run in a sibling folder that has its own scenario of the same name, so first try the full path from
-    // each ancestor.
+    // A hunt may run in a sibling folder that has its own scenario of the same name. So try the origin's full path from
+    // each ancestor folder before any shorter suffix.
     let workspace = repository(current).unwrap_or(current);
     let full_path_from = |folder: &Path| {
         let levels = if folder == workspace && suffixes.len() > 1 {
@@ -47,7 +47,8 @@ pub(super) fn find(origin: &Path, file: &Path, current: &Path) -> Option<PathBuf
                     .flat_map(|suffix| folders().map(move |folder| folder.join(suffix))),
             );
         } else {
-            // Stop at shared folders such as `/tmp`: the files next to a download are not its project.
+            // Stop at shared folders such as `/tmp`: a finding downloaded there has nothing to do with the files around
+            // it.
             let folders = start
                 .ancestors()
                 .take_while(|folder| *folder == current || !is_shared(folder));

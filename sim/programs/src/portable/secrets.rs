@@ -49,8 +49,8 @@ impl Values {
         }
     }
 
-    /// Adds a value unless it already has a name. With one name per value, a client and its server still agree if a
-    /// dummy value is substituted.
+    /// Adds a value unless it already has a name. A password that a client and its server share thus gets one
+    /// placeholder, and both get the same dummy value if the real one is missing.
     pub fn add(&mut self, name: &str, value: &str) {
         if self.name_of(value).is_none() {
             let mut names = [name.to_owned()]

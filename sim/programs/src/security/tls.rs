@@ -73,7 +73,7 @@ impl Tls {
 
     /// Announces the end of the connection.
     pub fn close(&mut self) {
-        // Clients take an alert during the handshake for a rejection, and would not retry.
+        // Send no `close_notify` during the handshake: clients would take it for a rejection, and would not retry.
         if !self.connection.is_handshaking() {
             self.connection.send_close_notify();
         }

@@ -151,8 +151,8 @@ impl Document {
             (Some(Value::Array(items)), Step::Index(index)) if *index < items.len() => drop(items.remove(*index)),
             _ => {}
         }
-        // Without its library key, the client is Java's. Drop the settings that Java lacks: they would be rejected, or
-        // would select the other library again.
+        // Removing the key that selects the client library makes it the Java client. Drop the settings that Java lacks:
+        // they would be rejected, or would select the previous library again.
         if path.key() == Some(CLIENT_KEY)
             && let Some(Value::Table(settings)) = self.get_mut(&Path(parent.to_vec()))
         {
@@ -163,7 +163,7 @@ impl Document {
             };
             settings.retain(|name, _| is_javas(name));
         }
-        // Producers without a transactional id have no transactions to describe.
+        // If a producer's transactional id is removed, remove its `transactions` table too.
         let id_names = Library::ALL
             .iter()
             .filter_map(|library| name_of(Kind::Producer, *library, "transactional.id"));
@@ -201,12 +201,12 @@ impl Document {
         let Ok(scenario) = self.read("", programs) else { return };
         let paths = self.values().into_iter().map(|(path, _)| path);
         let paths = paths.filter(|path| path.key().is_some() && !path.is_below("faults") && !keep(path));
-        // A schedule has no defaults, and may have hundreds of entries.
+        // Skip the entries of a `schedule`: they have no defaults, and there may be hundreds.
         let paths = paths.filter(|path| path.depth_in_schedule() == 0);
         let mut paths: Vec<Path> = paths.collect();
         // Try `wait_for_timers` last, because it matches its default only once `settle` has been removed.
         paths.sort_by_key(|path| *path != Path::top("wait_for_timers"));
-        // A table is tried after its keys, when it may be empty.
+        // Go in reverse, so that a table is tried after its keys, whose removal may have emptied it.
         for path in paths.iter().rev() {
             let is_filled = |value: &Value| value.as_table().is_some_and(|table| !table.is_empty());
             if self.get(path).is_some_and(is_filled) {

@@ -148,7 +148,7 @@ pub(super) fn bursts(document: &Document, _: Duration) -> Vec<Edit> {
 pub(super) fn named(document: &Document, _: Duration) -> Vec<Edit> {
     let items = NAMED.iter().flat_map(|list| document.items(list));
     let remove = |(path, item): (Path, &Value)| Some(Edit::RemoveNamed(path, item.get("name")?.as_str()?.to_owned()));
-    // A group and its faults exist even without configs, so keep whatever mentions the group.
+    // Remove only the `[[groups]]` entry. The group exists without its configs, so faults that name it stay valid.
     let configs = document.items("groups").map(|(path, _)| Edit::Remove(vec![path]));
     items.filter_map(remove).chain(configs).collect()
 }
@@ -295,7 +295,7 @@ fn in_chunks(paths: &[Path]) -> Vec<Edit> {
     chunks.map(|chunk| Edit::Remove(chunk.to_vec())).collect()
 }
 
-/// Removes a name from the lists that have others too, and then the faults and clients that still mention it.
+/// Removes `name` from each list that also has other items. Then removes the faults and clients that still mention it.
 fn remove_mentions(document: &mut Document, name: &str) {
     let is_name = |value: &Value| value.as_str() == Some(name);
     let lists = document.values().into_iter();
@@ -305,7 +305,7 @@ fn remove_mentions(document: &mut Document, name: &str) {
             list.retain(|item| !is_name(item));
         }
     }
-    // Workers of the same consumer group keep its name alive.
+    // Keep the faults and clients that mention the name if it is still the `group` of some workers.
     let groups = document
         .items("workers")
         .filter_map(|(_, workers)| workers.get("group"));

@@ -1,7 +1,7 @@
 //! Splits a trial into episodes: groups of faults and bursts with a pause between them.
 //!
-//! A derived trial tries several unrelated faults in a row, and usually fails because of just one. Running each episode
-//! alone finds that fault for about the cost of one full trial.
+//! A trial with derived faults tries several unrelated faults in a row, and usually fails because of just one. Running
+//! each episode alone finds that fault for about the cost of one full trial.
 
 use core::time::Duration;
 

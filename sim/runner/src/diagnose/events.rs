@@ -62,7 +62,7 @@ impl<S: Subscriber> Layer<S> for Collector {
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         seen.lines += 1;
         let order = seen.lines;
-        // The trace rounds to microseconds.
+        // Start each span a microsecond early, since the trace rounds times to microseconds.
         let span = self
             .spans
             .iter()

@@ -14,7 +14,7 @@ use crate::trial::Outcome;
 /// How far a scenario may be edited.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scope {
-    /// Any edit is allowed: the failure is a safety violation, or a trial without the quirks shows that they cause it.
+    /// Any edit is allowed: the failure is a safety violation, or it is known to be caused by the scenario's quirks.
     Everything,
     /// The trial did not settle, so its settings, capacity and total time must not change.
     Timeline,

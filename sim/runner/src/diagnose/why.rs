@@ -25,8 +25,8 @@ const SHORTEST_SPAN: Duration = Duration::from_millis(20);
 /// The smallest rise in failure probability that counts as a jump.
 const MIN_JUMP: f64 = 0.12;
 const MAX_JUMPS: usize = 4;
-/// Each part gets enough reruns to expect this many failures if the part is not needed, so that luck rarely makes it
-/// seem needed.
+/// A fault or setting is tested by rerunning without it. There are enough reruns to expect this many failures if it is
+/// not needed, so that luck rarely makes it seem needed.
 const EXPECTED_FAILURES: u32 = 4;
 
 /// Explains the trial of `seed`, estimating each probability from `count` reruns. Also returns the failure's signature.
@@ -59,8 +59,8 @@ pub fn why_outcome(
     };
     let document = Document::of(scenario)?;
     let baseline = |reruns: &Reruns<'_>| reruns.chance(count, false, |round| forked(scenario, Duration::ZERO, round));
-    // The timeline must use the original executor, but any executor that reproduces the failure can tell which parts
-    // are needed.
+    // The timeline repeats the original trial up to each point, and so needs the original executor. The quick executor
+    // suffices to tell which faults and settings are needed, if the failure occurs on it.
     let quick = trials.quick.map(|executor| Reruns {
         trials: Trials { executor, ..trials },
         ..reruns.clone()
@@ -115,7 +115,7 @@ struct Reruns<'a> {
     seed: u64,
     symptom: Symptom,
     count: u32,
-    /// The event limit of a rerun. Removing a setting restores its default, which may cost much more.
+    /// The event limit of a rerun. Removing a setting restores its default, which may cause many more events.
     max_events: u64,
 }
 

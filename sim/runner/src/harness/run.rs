@@ -95,7 +95,7 @@ impl Trial {
             requested_seed().is_some() || following.is_none() && !is_set(SHRINK) && !is_set(WHY),
             "{SHRINK}, {WHY}, TRIAL_FOLLOW, TRIAL_SINCE and TRIAL_UNTIL need a seed\n  hint: set {SEED_VARIABLE} too"
         );
-        // With `TRIAL_SHRINK`, the shrunk trial is followed instead, later.
+        // With `TRIAL_SHRINK`, `TRIAL_FOLLOW` applies to the shrunk trial instead, and is printed after shrinking.
         if let Some(following) = following.filter(|_| is_inspected && !is_set(SHRINK)) {
             following.print(self, &scenario, first);
         }

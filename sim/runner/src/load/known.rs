@@ -104,25 +104,26 @@ fn parse(file: &str, text: &str) -> Result<BTreeMap<Identity, String>, KnownErro
     for entry in toml::from_str::<File>(text).map_err(damaged)?.findings {
         let name = entry.check.get_ref().trim();
         let verdicts = [Word::Missed, Word::Inconclusive].map(Word::as_str);
-        let mut identity = Identity::default();
-        identity.check = match Check::from_name(name) {
-            Some(check) => check.name().to_owned(),
-            None if verdicts.contains(&name) => name.to_owned(),
-            None => {
-                let hint = match nearest(name, Check::ALL.iter().map(|check| check.name()).chain(verdicts)) {
-                    Some(near) => format!("did you mean `{near}`?"),
-                    None => "copy the entry that the hunt prints".to_owned(),
-                };
-                return Err(invalid(
-                    entry.check.span(),
-                    &format!("there is no check `{name}`"),
-                    &hint,
-                ));
-            }
+        let identity = Identity {
+            check: match Check::from_name(name) {
+                Some(check) => check.name().to_owned(),
+                None if verdicts.contains(&name) => name.to_owned(),
+                None => {
+                    let hint = match nearest(name, Check::ALL.iter().map(|check| check.name()).chain(verdicts)) {
+                        Some(near) => format!("did you mean `{near}`?"),
+                        None => "copy the entry that the hunt prints".to_owned(),
+                    };
+                    return Err(invalid(
+                        entry.check.span(),
+                        &format!("there is no check `{name}`"),
+                        &hint,
+                    ));
+                }
+            },
+            pipeline: entry.pipeline,
+            program: entry.program,
+            step: entry.step,
         };
-        identity.pipeline = entry.pipeline;
-        identity.program = entry.program;
-        identity.step = entry.step;
         let reason = Vec::from_iter(entry.reason.get_ref().split_whitespace()).join(" ");
         if reason.is_empty() {
             let hint = "say why the finding is accepted, or name its ticket";

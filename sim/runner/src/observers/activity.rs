@@ -97,7 +97,8 @@ impl Activity {
         *self.truncations.entry((node, partition)).or_default() += 1;
     }
 
-    /// Notes a power loss after repeated truncations: a second truncation syncs the first in Trial, but not in Kafka.
+    /// Notes if a broker lost power after truncating a log twice. In Trial the second truncation makes the first
+    /// durable, but in Kafka it does not, so Kafka might have recovered a different log.
     pub fn lost_power(&mut self, node: NodeId) {
         let mut truncations = self.truncations.iter();
         self.has_safer_recovery |= truncations.any(|((broker, _), times)| *broker == node && *times > 1);
@@ -118,7 +119,7 @@ impl Activity {
         }
     }
 
-    /// Whether all of a topic's records went to other partitions, which can happen with a few keyless records.
+    /// Whether the topic received records, but none in `partition`. That can happen with a few keyless records.
     pub fn is_left_empty(&self, topic: &str, partition: i32) -> bool {
         let mut written = self
             .written

@@ -122,7 +122,8 @@ impl Observer for Causes {
                 }
             }
             What::SendFailed(SendFailed { uid, partition, error }) if !self.probes.contains(uid) => {
-                // Count a failed send as load, so that a fault is seen to hit load even if it ends the load at once.
+                // Extend the load period to this failure, so that a fault that stops the load at once still overlaps
+                // it.
                 if let Some(topic) = partition.and_then(|partition| self.topics.get(&partition.topic)) {
                     self.activity.read(topic, entry.at.time + TAIL);
                 }
@@ -177,7 +178,7 @@ impl Causes {
     /// Summarises the clients' errors and compression.
     pub(crate) fn details(&self, counts: &RecordCounts) -> Details {
         let mut failed_sends = errors(&self.failed_sends);
-        // A producer with a full buffer reports a timeout, even if it did not wait.
+        // Explain the timeouts that were not real: a producer with a full buffer reports one even if it did not wait.
         let mut causes = counts.causes(Count::Failed).into_iter();
         if let Some((_, refused)) = causes.find(|(cause, _)| *cause == Cause::QueueFull)
             && let Some(error) = failed_sends.get_mut(&error_name(ErrorCode::RequestTimedOut))
@@ -197,8 +198,8 @@ impl Causes {
             );
             unknown_sends.insert("producer stopped".to_owned(), ErrorCount { count, cause });
         }
-        // In a history derived from the wire, abandoned sends have a partition, so they look like sends for which a
-        // broker returned this code.
+        // In a history derived from the wire, a send that its producer abandoned is recorded with this error code, as
+        // if a broker had returned it.
         if let Some(error) = unknown_sends.get_mut(&error_name(ErrorCode::UnknownServerError)) {
             error.cause = Some("usually the producer's process ended before the response arrived".to_owned());
         }
@@ -254,7 +255,7 @@ impl Causes {
     /// The programs that had something to read and received no record. `programs` names the program of each client.
     pub(crate) fn starved(&self, scenario: &Scenario, programs: &SortedMap<NodeId, String>) -> BTreeSet<String> {
         let was_sent_to = |topic: &String| self.sent.keys().any(|sent| *sent.0 == **topic);
-        // The topics of a user's program are not known.
+        // The topics of a user's program are not known, so assume that it has input if any record was sent.
         let opened = self.consumers.iter().filter_map(|node| programs.get(node));
         let mut has_input: SortedMap<&String, bool> = opened.map(|name| (name, !self.sent.is_empty())).collect();
         for group in &scenario.consumers {

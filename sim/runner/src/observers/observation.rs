@@ -25,7 +25,7 @@ const MAX_REQUESTS: usize = 1_000;
 const MAX_LABELS: usize = 256;
 /// The maximum number of files tracked individually per client.
 const MAX_FILES: usize = 256;
-/// Changes that follow each other within this time belong to one update.
+/// File changes that follow each other within this time count as one update.
 const UPDATE_GAP: Duration = Duration::from_millis(10);
 
 /// The traffic of a trial's real clients.

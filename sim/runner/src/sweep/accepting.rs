@@ -12,7 +12,7 @@ use crate::trial::outcome::Accepted;
 /// The accepted findings of each scenario, by its name.
 pub type Known = BTreeMap<String, Accepted>;
 
-/// Applies [`Outcome::accept`](crate::Outcome::accept) to the trials of another executor.
+/// Applies [`Outcome::accept`](crate::trial::Outcome::accept) to the trials of another executor.
 pub struct Accepting<'a> {
     pub inner: Box<dyn Executor + 'a>,
     pub known: &'a Known,

@@ -206,7 +206,8 @@ fn allowed(outcome: &Outcome) -> BTreeMap<String, AllowedCount> {
             evidence: format!("{} (at {})", finding.evidence, finding.at.time),
             ..AllowedCount::default()
         });
-        // The findings name each partition that lost records, but one reason covers them all.
+        // Use the clause's general sentence. The findings' own reasons each name a partition, and would make a long
+        // list.
         let clause = match finding.clause {
             Some(Clause::AfterLoss) => Clause::AfterLoss.sentence(),
             _ => clause,

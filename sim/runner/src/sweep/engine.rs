@@ -147,7 +147,8 @@ impl Engine<'_> {
         };
         let urgent = Mutex::new(VecDeque::new());
         let urgent = || urgent.lock().unwrap_or_else(PoisonError::into_inner);
-        // Results are delivered in order, so a worker thread knows of a failure before `each` does.
+        // A worker thread sets `is_ending` to stop new jobs at once. `has_ended` is set later, when that result is
+        // delivered in job order.
         let (is_ending, has_ended) = (AtomicBool::new(false), AtomicBool::new(false));
         let jobs = iter::from_fn(|| {
             let rerun = urgent().pop_front();
@@ -333,7 +334,7 @@ impl Engine<'_> {
     fn compare(&self, job: &Job, again: &Outcome, reruns: &mut Reruns, results: &mut SweepResult) {
         let id = (job.scenario, job.seed);
         reruns.chosen.insert(id, true);
-        // An interrupted sweep does not store the digests of its trials.
+        // A trial from before the sweep was interrupted and resumed has no stored digest to compare with.
         let Some((digest, events)) = reruns.digests.remove(&id) else {
             return;
         };

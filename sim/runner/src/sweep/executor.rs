@@ -113,7 +113,7 @@ impl Finished {
 
 impl Drop for Scratch {
     fn drop(&mut self) {
-        // The folder of a kept trial has been renamed by now.
+        // Ignore errors: if the trial was kept, its folder has been renamed by now.
         let _ = std::fs::remove_dir_all(&self.folder);
     }
 }

@@ -45,7 +45,7 @@ impl<'a> Failures<'a> {
                 });
                 group.count += failure.count;
                 group.scenarios += 1;
-                // An unconfirmed failure comes from a trial that was not counted.
+                // Take at least `count`: `trials` omits a hunt's trial whose failure no rerun confirmed.
                 group.trials += scenario.row.trials.max(failure.count);
             }
         }

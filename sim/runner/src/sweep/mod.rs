@@ -1,6 +1,6 @@
 //! Runs many trials, for both the `trial` command and a user's tests.
 //!
-//! `engine` has an `executor` run trials on a `pool` of threads, folds each [`Outcome`](crate::Outcome) into
+//! `engine` has an `executor` run trials on a `pool` of threads, folds each [`Outcome`](crate::trial::Outcome) into
 //! `counters`, and has `keep` write their files. `summary` turns the counters into a row of the report, `failures`
 //! lists what failed, and `describe` formats a single trial.
 

@@ -40,25 +40,26 @@ pub(super) fn add_figures(outcome: &mut Outcome, series: &Series, scenario: &Sce
     }
     for (measure, measured) in scenario.measures.iter().zip(&outcome.measures) {
         let Some(value) = measured.value else { continue };
-        let mut compared = MeasureValue::default();
-        compared.value = value;
-        compared.is_higher_better = is_higher_better(measure);
-        compared.is_lag = matches!(
-            measure.quantity,
-            Quantity::Lag | Quantity::TimeLag | Quantity::OffsetLag
-        );
-        compared.definition = u32::from(matches!(
-            measure.quantity,
-            Quantity::Recovery | Quantity::Gap | Quantity::DeadLettered | Quantity::Redelivered
-        ));
+        let compared = MeasureValue {
+            value,
+            is_higher_better: is_higher_better(measure),
+            is_lag: matches!(
+                measure.quantity,
+                Quantity::Lag | Quantity::TimeLag | Quantity::OffsetLag
+            ),
+            definition: u32::from(matches!(
+                measure.quantity,
+                Quantity::Recovery | Quantity::Gap | Quantity::DeadLettered | Quantity::Redelivered
+            )),
+        };
         figures.measures.insert(MeasuredRange::of(measured).0, compared);
     }
     join(&mut figures, &mut outcome.details.account);
     outcome.details.figures = figures.into();
 }
 
-/// Copies the figures of topics and groups to `counts`. The counts are summed over seeds, so the figures keep the
-/// per-seed values that a baseline needs.
+/// Copies outages, lags and recovery times to `counts`, and the anomaly counts to `figures`. `counts` is later summed
+/// over seeds, so `figures` keeps the per-seed values that a baseline needs.
 fn join(figures: &mut Figures, counts: &mut RecordCounts) {
     for (name, measured) in &figures.topics {
         if let Some(topic) = counts.topics.get_mut(name) {

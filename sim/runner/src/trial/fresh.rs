@@ -51,8 +51,9 @@ pub fn prepare<T>(work: impl FnOnce() -> T + Send) -> (Builder, impl FnOnce() ->
     (Builder::new().name("trial".to_owned()).stack_size(STACK), begin)
 }
 
-/// Makes `ahash` deterministic. By default it mixes process-wide keys with a global hasher count and an address. Both
-/// are replaced, unless the process created a hasher before its first trial, which fixes them permanently.
+/// Makes `ahash` deterministic. By default it mixes process-wide keys with a global hasher count and an address. This
+/// replaces both sources, unless the process created a hasher before its first trial: they can then no longer be
+/// changed.
 fn seed_ahash() {
     struct OfThread;
     impl ahash::random_state::RandomSource for OfThread {

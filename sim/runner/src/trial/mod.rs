@@ -183,7 +183,7 @@ fn run_recording_around(
 ) -> (Outcome, bool) {
     let names = world::names(scenario, user.programs);
     let mut observers = observers(scenario, user, names.clone(), options);
-    // A trace or a user's code would notice a second run.
+    // Skipped events need a second run to recover, which would print a trace twice or run a user's code twice.
     let can_repeat = !options.trace && user.programs.is_empty() && user.checks.is_none();
     let timeline = observers.timeline.as_mut().filter(|_| can_repeat);
     let skips_events = timeline.is_some_and(|timeline| timeline.skip_quiet_spans(scenario, &plan, moments));
@@ -447,7 +447,7 @@ fn apply_allowances(scenario: &Scenario, report: &Report, judged: &mut Judged) -
     match &report.end {
         End::Limit(limit) => Some(limit.clone()),
         _ if judged.undecided.is_some() => judged.undecided.take(),
-        // If the failure to settle is explained, the findings about clients already say why.
+        // An explained failure to settle is not inconclusive, because findings about the clients already say why.
         End::NotSettled(missing) if !is_explained => {
             Some(format!("it did not settle after the heal: {}", missing.join("; ")))
         }

@@ -146,7 +146,7 @@ impl Draw<'_> {
         let program = self.program(transactional.iter())?;
         match api {
             ApiKey::WriteTxnMarkers => Some(Target::All),
-            // Partition leaders also send this request, to verify or add a partition.
+            // Sometimes match any server, since partition leaders also send this request, to verify or add a partition.
             ApiKey::AddPartitionsToTxn if below(self.other_bits, 2) == 0 => Some(Target::All),
             ApiKey::AddOffsetsToTxn | ApiKey::TxnOffsetCommit => {
                 self.program(transactional.iter().filter(|group| workers.contains(group)))

@@ -342,7 +342,7 @@ impl<T: PartialEq + Any> DynEq for T {
 pub struct PlannedFault {
     /// The start time.
     pub at: Duration,
-    /// The end time. With `None`, the fault lasts until all faults are healed at the end of the safety phase.
+    /// The end time. With `None`, the fault lasts until all faults are healed at the end of the scenario's `duration`.
     pub until: Option<Duration>,
     pub fault: Fault,
     /// The fault's trigger and repetition.

@@ -18,7 +18,7 @@ pub const ENTRY: Entry = Entry {
              loses power before flushing them (`lost-write`); with `flush.messages` = 1 that is a violation",
     examples: &["\"broker 2\""],
     read: |value| target::read(value).map(|target| PowerLoss(target).into()),
-    // The weights default to 0, because Kafka flushes lazily and never guaranteed the data that a power loss destroys.
+    // The weights default to 0: Kafka flushes lazily, and does not promise that unflushed data survives a power loss.
     drawn: &[
         weight("power_loss", "0", "cut a node's power for a while")
             .on_nodes(|draw| draw.node().map(|node| PowerLoss(node).into())),

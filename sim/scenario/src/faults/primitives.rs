@@ -39,11 +39,11 @@ pub trait Primitives {
     fn start(&mut self, node: Node);
     /// Asks a process to shut down gracefully.
     fn request_stop(&mut self, node: Node);
-    /// Adds a hold that keeps the process down, now or once it has exited. Holds are counted.
+    /// Keeps the process down, now or once it has exited. Calls nest: each needs its own `end_keep_down`.
     fn keep_down(&mut self, node: Node);
     /// Releases one `keep_down`. The process restarts when none is left.
     fn end_keep_down(&mut self, node: Node);
-    /// Pauses the process, and returns the number of its current run. Pauses are counted.
+    /// Pauses the process, and returns the number of its current run. Calls nest: each needs its own `resume`.
     fn pause(&mut self, node: Node) -> u32;
     /// Releases one `pause`, if that run of the process is still alive.
     fn resume(&mut self, node: Node, run: u32);
@@ -60,11 +60,11 @@ pub trait Primitives {
     fn slow_disk(&mut self, node: Node, factor: f64);
     /// Undoes `slow_disk`.
     fn end_slow_disk(&mut self, node: Node, factor: f64);
-    /// Stops the disk from completing operations. Blocks are counted.
+    /// Stops the disk from completing operations. Calls nest: each needs its own `end_block_disk`.
     fn block_disk(&mut self, node: Node);
     /// Releases one `block_disk`. The waiting operations complete when none is left.
     fn end_block_disk(&mut self, node: Node);
-    /// Makes a broker's appends wait. Stalls are counted.
+    /// Makes a broker's appends wait. Calls nest: each needs its own `end_stall_appends`.
     fn stall_appends(&mut self, _node: Node) {}
     /// Releases one `stall_appends`. The appends continue when none is left.
     fn end_stall_appends(&mut self, _node: Node) {}
@@ -76,7 +76,7 @@ pub trait Primitives {
     fn fail_disk(&mut self, node: Node, error: DiskError);
     /// Undoes `fail_disk`.
     fn end_fail_disk(&mut self, node: Node, error: DiskError);
-    /// Cuts the directed link from `from` to `to`. Cuts are counted.
+    /// Cuts the directed link from `from` to `to`. Calls nest: each needs its own `mend`.
     fn cut(&mut self, from: Node, to: Node);
     /// Removes one cut from the link.
     fn mend(&mut self, from: Node, to: Node);
@@ -95,7 +95,7 @@ pub trait Primitives {
     // ---- clocks
 
     /// Steps the wall clock by `nanos`, which may be negative. All nodes of a program share the clocks of its first
-    /// node, so this has no effect on the others.
+    /// node, so a call for any of its other nodes has no effect.
     fn jump_wall_clock(&mut self, node: Node, nanos: i64);
     /// Adds `drift` to the current drift of the node's clocks.
     fn drift_clocks(&mut self, node: Node, drift: Drift);
@@ -209,7 +209,7 @@ pub trait Primitives {
 
     // ---- credentials
 
-    /// Revokes a user's credentials. Revocations are counted. Returns false if the trial has no real clients.
+    /// Revokes a user's credentials until a matching `end_revoke`. Returns false if the trial has no real clients.
     fn revoke(&mut self, _user: &str) -> bool {
         false
     }

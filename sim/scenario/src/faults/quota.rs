@@ -117,7 +117,7 @@ impl FaultKind for SetQuota {
         quota_keys::validation_errors(ENTRY.key.name, &self.entity(), !self.changes.is_empty())
     }
 
-    /// A quota change does not excuse delays by itself. Only the throttle times that brokers return do.
+    /// Not recorded, or the checks would excuse any delay during it. Only brokers' throttle times should excuse delays.
     fn is_in_history(&self) -> bool {
         false
     }

@@ -60,7 +60,8 @@ impl FaultKind for RevokeAcl {
         Vec::from_iter(self.0.validation_error(ENTRY.key.name).or(unknown))
     }
 
-    /// Denied requests block clients just as a missing topic does, while the network and the disks keep working.
+    /// Reported as wrong metadata: a denied request blocks a client as a missing topic does, while all nodes keep
+    /// working.
     fn effect(&self, _: &dyn Primitives) -> Effect {
         Effect::WrongMetadata
     }

@@ -56,7 +56,7 @@ impl FaultKind for StallAppends {
 
     fn apply(&self, world: &mut dyn Primitives) -> Applied {
         let mut nodes = world.resolve(&self.0);
-        // A zone can resolve to clients too.
+        // Keep only brokers and controllers, since a zone can resolve to clients too.
         nodes.retain(|node| *node < world.servers());
         if nodes.is_empty() {
             return Applied::Nothing;

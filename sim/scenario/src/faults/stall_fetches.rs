@@ -26,7 +26,7 @@ pub const ENTRY: Entry = Entry {
 };
 
 /// Holds a client's Fetch requests. Unlike `hold`, this does not block other requests on the same connections, such as
-/// the lookups before a state restore.
+/// the offset lookups that a client makes before it restores its state from a topic.
 #[derive(Clone, PartialEq, Debug)]
 pub struct StallFetches(pub Target);
 

@@ -86,7 +86,8 @@ impl FaultKind for ThrottleReplication {
         ValidationError::of("throttle_replication.topic", scenario.topic_exists(&self.topic))
     }
 
-    /// A throttle does not excuse delays by itself. Only the fetches that it holds back do.
+    /// Not recorded, or the checks would excuse any delay during it. Only fetches that it holds back should excuse
+    /// delays.
     fn is_in_history(&self) -> bool {
         false
     }

@@ -112,7 +112,7 @@ fn none_or<T>(value: Option<Option<T>>) -> Option<Option<T>> {
 
 impl PlannedFault {
     /// A fault that occurs once, at `at`. Without `until`, it lasts until all faults are healed at the end of the
-    /// safety phase.
+    /// scenario's `duration`.
     pub fn once(at: Duration, until: Option<Duration>, fault: Fault) -> PlannedFault {
         PlannedFault {
             at,

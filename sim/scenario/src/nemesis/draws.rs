@@ -18,7 +18,6 @@ pub struct Draws {
 }
 
 impl Draws {
-    /// Draws the values for the next fault.
     pub fn take(random: &mut Random) -> Draws {
         Draws {
             gap: random.unit(),
@@ -126,7 +125,7 @@ impl Occupied {
     /// The maximum number of nodes affected at once between `from` and `until`.
     fn max_affected(&self, from: Duration, until: Duration) -> u32 {
         let overlapping = || self.0.iter().filter(move |one| one.from <= until && one.until >= from);
-        // The count rises only when a fault begins.
+        // The count rises only when a fault begins, so it is enough to check those moments.
         let moments = overlapping().map(|one| one.from.max(from));
         let at = |moment: Duration| {
             overlapping()

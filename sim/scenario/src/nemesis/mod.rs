@@ -42,7 +42,7 @@ pub fn fixed(scenario: &Scenario) -> Vec<(usize, PlannedFault)> {
 
 fn fault_context(scenario: &Scenario) -> FaultContext {
     let mut fault_context = scenario.surroundings(&[]);
-    // The load generator for `[[requests]]` is not under test, and would not resume after a kill.
+    // Never target the load generator for `[[requests]]`: it is not under test, and would not resume after a kill.
     fault_context
         .programs
         .pop_if(|_| scenario.programs.last().is_some_and(|group| group.is_load));

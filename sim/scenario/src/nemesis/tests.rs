@@ -94,8 +94,8 @@ fn messages_of_every_api_are_drawn_between_those_who_speak_it() {
             senders.dedup();
             senders
         };
-        // The APIs after ApiVersions are admin and transaction APIs. Drawing them here would change the plans of
-        // existing scenarios.
+        // `ApiKey` lists the admin and transaction APIs after ApiVersions. The nemesis must not draw faults for them,
+        // because that would change the plans of existing scenarios.
         let is_drawn = |api: ApiKey| api <= ApiKey::ApiVersions && api != ApiKey::DeleteRecords;
         assert!(drawn.iter().all(|one| is_drawn(one.api)));
         for api in ApiKey::ALL.iter().filter(|api| is_drawn(**api)) {

@@ -76,19 +76,16 @@ section! {
 }
 
 impl Cluster {
-    /// The host and the port of each of the `aliases`.
     pub fn alias_addresses(&self) -> impl Iterator<Item = (&str, u16)> {
         self.aliases.iter().filter_map(|alias| hosts::split_address(alias))
     }
 
-    /// The host and the port of each of the `registry_aliases`.
     pub fn registry_addresses(&self) -> impl Iterator<Item = (&str, u16)> {
         self.registry_aliases
             .iter()
             .filter_map(|alias| hosts::split_address(alias))
     }
 
-    /// The host and the port of each of the `zookeeper_aliases`.
     pub fn zookeeper_addresses(&self) -> impl Iterator<Item = (&str, u16)> {
         self.zookeeper_aliases
             .iter()
@@ -102,7 +99,6 @@ impl Cluster {
             || !self.zookeeper_aliases.is_empty()
     }
 
-    /// The zone of the broker with this id.
     pub fn zone_of(&self, broker: u32) -> Option<&str> {
         let index = self.index_of(broker)?;
         Some(&self.zones[index.checked_rem(self.zones.len())?])

@@ -1,8 +1,9 @@
 //! Estimates a trial's cost before it runs. The estimate is within a factor of three for the shipped scenarios.
 //!
-//! An event is, as in the world, a message delivery, a timer or a disk completion. In the model, an idle broker fetches
-//! from every other broker twice a second and sends heartbeats. A batch costs a request, a response and the replicas'
-//! fetches. A consumer fetches each batch, and a group commits after each poll, which writes another batch.
+//! An event is a message delivery, a timer or a disk completion, as in `sim/world`. The estimate assumes that an idle
+//! broker fetches from every other broker twice a second and sends heartbeats. A batch costs a request, a response and
+//! the replicas' fetches. A consumer fetches each batch, and a group commits after each poll, which writes another
+//! batch.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -27,7 +28,7 @@ const MAX_SLOWDOWN: f64 = 2.5;
 /// Events for one request that writes to three replicas.
 const REPLICATED_WRITE: f64 = 7.0;
 
-/// How long a coordinator batches the records of a commit.
+/// How long a group coordinator waits to batch a commit's records before it writes them.
 const COMMIT_SECONDS: f64 = 0.005;
 
 /// Events per node for starting and settling the cluster, which is a large part of a short trial.
@@ -42,7 +43,6 @@ pub struct Cost {
     pub wall: Duration,
 }
 
-/// Estimates the cost of one trial.
 pub fn estimate(scenario: &Scenario) -> Cost {
     let counts = counts(scenario);
     let slowdown = (partitions(&scenario.topics) as f64 / CACHED_PARTITIONS).clamp(1.0, MAX_SLOWDOWN);
@@ -195,8 +195,8 @@ pub(super) fn counts(scenario: &Scenario) -> Counts {
     }
 }
 
-/// The number of groups that read a topic, or may get its records through the workers' `outputs`. Workers that also
-/// produce add 0.5.
+/// The number of groups that read a topic, or may get its records through the workers' `outputs`. Each such
+/// `[[workers]]` table that also produces adds 0.5, for the cost of its writes.
 fn reading_groups(scenario: &Scenario, topic: &str, outputs: &BTreeSet<&str>) -> f64 {
     let mut groups = BTreeSet::new();
     let mut writers = 0.0;

@@ -55,14 +55,12 @@ impl Database {
 /// The servers that Trial can start.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum DatabaseKind {
-    /// PostgreSQL.
     #[default]
     Postgresql,
     /// MySQL or MariaDB.
     Mysql,
     /// Redis or Valkey.
     Redis,
-    /// MongoDB.
     Mongodb,
 }
 

@@ -11,7 +11,7 @@ use crate::toml_file::hints::syntax_error;
 use crate::toml_file::overlay::overlay;
 use crate::toml_file::sources::Sources;
 
-/// Merges a file over the files that it includes, and then applies the assignments.
+/// Merges a file over the files that it includes, and then applies the `--set KEY=VALUE` assignments.
 pub(super) fn document(sources: &Sources) -> Result<DeTable<'_>, Vec<Problem>> {
     let (mut merged, mut problems) = (DeTable::new(), Vec::new());
     for (depth, text) in sources.texts().take(sources.file_count()).enumerate().rev() {

@@ -21,7 +21,7 @@ impl Evidence {
         })
     }
 
-    /// Omits the default, so that the fingerprints of existing scenarios do not change.
+    /// Omits the default. A scenario is identified by a hash of its TOML, which must not change for existing files.
     pub(super) fn write(self) -> Option<String> {
         (self == Evidence::Wire).then(|| text("wire"))
     }

@@ -1,7 +1,7 @@
 //! The keys that state a scenario's expected results: `expect`, `forbid`, `allow`, `at_most` and `at_least`.
 //!
-//! All but `allow` accept the names of record counts as well as of checks. The lists store a count by its key, and a
-//! check by its id.
+//! All but `allow` accept the names of record counts, such as `lost`, as well as of checks. The lists store a count as
+//! its [`Count::key`], and a check as its [`Check::id`].
 
 use std::collections::BTreeMap;
 
@@ -72,7 +72,7 @@ impl Scenario {
     }
 }
 
-/// Reads `at_most`.
+/// Reads the checks in `at_most`.
 pub(super) fn at_most(value: &Value<'_>, forbid: &[String]) -> Bounds {
     counts(bounds(value, "repeated = 20", forbid))
 }

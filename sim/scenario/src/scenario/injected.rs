@@ -106,8 +106,8 @@ fn read(text: &str) -> Result<PlannedFault, String> {
         Ok(document) => document.into_inner(),
         Err(error) => match DeValue::parse(&inline).map(toml::Spanned::into_inner) {
             Ok(DeValue::Table(entries)) => entries,
-            // A single line is meant as an inline table, so report that parser's error. The other would blame the first
-            // comma.
+            // A single line is meant as an inline table, so report the error from parsing it as one. The error from
+            // parsing it as a document would blame the first comma.
             Err(error) if !text.contains('\n') => return Err(not_toml(&error)),
             _ => return Err(not_toml(&error)),
         },

@@ -101,7 +101,8 @@ pub struct Measure {
     /// How the period's values are combined. With `None`, every value must stay within the bounds. Counts have no
     /// aggregate.
     pub aggregate: Option<Aggregate>,
-    /// The key `for`: how long values must stay beyond a bound to miss it. For [`Quantity::OnTime`], the key `within`.
+    /// The key `for`: the measure is missed only if values stay beyond a bound for this long. For [`Quantity::OnTime`],
+    /// the key `within`.
     pub sustained: Option<Duration>,
 }
 
@@ -162,14 +163,13 @@ pub enum MetricKind {
 /// The kind of subject that a quantity is measured for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SubjectKind {
-    /// A consumer group or plain consumers, which must be named.
+    /// A consumer group or a `[[consumers]]` table. The measure must give its name.
     Readers,
     /// A named group of programs.
     Programs,
     /// A group of programs, or a topic.
     ProgramsOrTopic,
     Topic,
-    /// A consumer group.
     Group,
     Broker,
 }
@@ -564,7 +564,7 @@ impl Measure {
     /// counts and times until the trial ends.
     pub fn end(&self, duration: Duration) -> Duration {
         let end = match self.quantity.metric_kind() {
-            // The cost of the workers must not depend on how long the trial takes to settle.
+            // `MemberSeconds` is the cost of the workers, which must not depend on the time taken to settle.
             _ if self.quantity == Quantity::MemberSeconds => duration,
             // Work that faults hold up completes only after they are healed.
             MetricKind::Count | MetricKind::Time => Duration::MAX,

@@ -81,7 +81,6 @@ impl Weights {
         weights
     }
 
-    /// The sum of all weights.
     pub fn total(&self) -> u64 {
         self.0.iter().map(|weight| u64::from(*weight)).sum()
     }

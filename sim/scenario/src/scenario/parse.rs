@@ -20,7 +20,7 @@ pub use super::expectation::{allow_hint, allowed_id, check_hint};
 pub use super::quirks::{quirk_hint, quirk_set};
 pub use super::reading::Parsed;
 
-/// The number of seeds that `lint` tries, and the maximum that loading tries.
+/// For a file with random values, the number of seeds that `lint` parses, and the maximum that loading parses.
 const SEEDS_TRIED: u64 = 40;
 /// Loading stops after this many seeds have given consistent cases. A file with fewer is rejected.
 pub(super) const MIN_VALID_CASES: u64 = 5;
@@ -196,7 +196,7 @@ impl Cases {
         seeds.map(|seed| self.read(seed))
     }
 
-    /// The scenarios of the first seeds, without rewrites.
+    /// The scenarios of the first seeds, without applying [`Cases::rewrites`].
     pub(super) fn scenarios(&self) -> impl Iterator<Item = Scenario> {
         self.read_all(0..SEEDS_TRIED).flatten().map(|case| case.parsed.scenario)
     }
@@ -255,7 +255,7 @@ impl Scenario {
         }
         if case.schemas.iter().any(|schema| schema.file.is_some()) {
             case.schemas.clone_from(&self.schemas);
-            // If this fails, the producer without a serializer ends the trial at its first record.
+            // If this fails, a producer gets no serializer, and ends the trial when it sends its first record.
             let _ = case.register_schemas(&Spans::default());
         }
         case

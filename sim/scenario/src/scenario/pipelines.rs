@@ -115,8 +115,8 @@ impl Pipeline {
     }
 }
 
-/// The index of the pipeline whose inputs define the ids for this one. That is the pipeline itself, unless it searches
-/// its input topic for an earlier pipeline's ids. `None` if no earlier pipeline writes that topic.
+/// The index of the pipeline whose inputs define the ids for the pipeline at `index`. That is `index` itself, unless
+/// that pipeline searches its input topic for an earlier pipeline's ids. `None` if no earlier one writes the topic.
 pub fn origin_of_ids(pipelines: &[Pipeline], mut index: usize) -> Option<usize> {
     while pipelines[index].source.is_none() && pipelines[index].matches.is_search() {
         let input = &pipelines[index].input;

@@ -178,8 +178,8 @@ impl PlanFile<'_> {
 /// Infers all broker ids of the user's cluster from those that its plans name. `None` if the ids already count from 1,
 /// or are ambiguous.
 fn infer_ids(named: &BTreeSet<u32>, brokers: u32) -> Option<Vec<u32>> {
-    // A plan whose lowest id is in this range counts from 1, even if it names a broker that the scenario forgot to
-    // declare.
+    // If the lowest id is in this range, assume that the user's ids count from 1. The range includes `brokers + 1`,
+    // which is probably a new broker that the scenario forgot to declare.
     if (1..=brokers + 1).contains(named.first()?) {
         return None;
     }

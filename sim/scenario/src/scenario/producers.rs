@@ -187,7 +187,7 @@ impl ProducerGroup {
         !self.templates().is_empty() || self.values_file.is_some()
     }
 
-    /// Replaces `values_file` with its content.
+    /// Replaces `values_file` and its id settings with `values`, the templates made from the file.
     pub fn take_samples(&mut self, values: Vec<Template>) {
         (self.values, self.values_file, self.id_field) = (values, None, None);
         self.id_template = None;

@@ -1,8 +1,8 @@
 //! Built-in hardware and network profiles.
 //!
 //! Each device figure has its source next to it. The CPU time of Produce and Fetch was measured on Kafka
-//! (`tests/kafka/costs`), and is used unscaled. The other values are *fitted*, once per machine, to the results that
-//! `scenarios/benchmarks/published.csv` marks as fitted.
+//! (`tests/kafka/costs`), and is used unscaled. The other values are *fitted*: tuned once per machine, so that the
+//! simulation reproduces the results that `scenarios/benchmarks/published.csv` marks as fitted.
 
 use core::time::Duration;
 
@@ -44,7 +44,7 @@ fn linkedin_2014() -> Profile {
             kafka_cpu_factor: Some(1.0),
             // Fitted to the result for 1 producer with acks=1.
             cpu_per_sent_record: nanos(1_240),
-            // The consumer was limited by its network card.
+            // The benchmark's consumer was limited by its network card, so no CPU cost can be derived from it.
             cpu_per_read_record: Duration::ZERO,
             // 1 Gbit/s, with a TCP payload of 1448 in every 1538 bytes.
             nic_bytes_per_sec: 117_500_000,

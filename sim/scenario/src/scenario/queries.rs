@@ -14,7 +14,7 @@ pub enum Query {
     Sink(usize),
     /// Checks whether the invariant at this index holds.
     Invariant(usize),
-    /// Lists the whole built-in database at this index in [`Scenario::instances`].
+    /// Lists all rows of the built-in database that is the instance at this index in [`Scenario::instances`].
     Store(usize),
 }
 

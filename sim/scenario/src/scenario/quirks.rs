@@ -28,7 +28,6 @@ fn quirk(value: &Value<'_>) -> Option<String> {
     Some(name.to_owned())
 }
 
-/// The hint for an unknown quirk.
 pub fn quirk_hint(name: &str) -> String {
     let known = Quirks::ALL.iter().map(|(name, _)| *name);
     did_you_mean(name, known, "`trial list` lists the quirks")

@@ -139,7 +139,7 @@ impl RateCurve {
         self.stretches(from, until).map(highest).fold(0.0, f64::max)
     }
 
-    /// The time after `from` by which `records` records are due. `None` if that is `until` or later.
+    /// The time at which `records` records have become due, counting from `from`. `None` if that is `until` or later.
     pub fn time_of(&self, mut records: f64, from: u64, until: u64) -> Option<u64> {
         for (start, stretch) in self.stretches(from, until) {
             let within = stretch.records(start);

@@ -31,7 +31,8 @@ pub(super) struct Case {
     pub conflicts: Vec<Problem>,
 }
 
-/// The keys that a command overrides. They are set before validation, because they decide which faults are possible.
+/// The keys that a `trial` subcommand overrides. They are set before validation, because they decide which faults are
+/// possible.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub(super) struct Overrides {
     pub evidence: Option<Evidence>,

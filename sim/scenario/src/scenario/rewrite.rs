@@ -103,7 +103,7 @@ fn visit_request(request: &mut Request, visit: &mut impl FnMut(Role, &mut String
     let target_length = Url::parse(&request.url).map_or(0, |url| url.target.len());
     visit_from(request.url.len() - target_length, Role::Script, &mut request.url);
     for (name, value) in &mut request.headers {
-        // Skip the `Authorization` scheme, because a server logs the token without it.
+        // Visit only the token after a scheme such as `Bearer`, so that it is also redacted where it is logged alone.
         let scheme_end = value.find(' ').filter(|_| name.eq_ignore_ascii_case("authorization"));
         let is_cookie = name.eq_ignore_ascii_case("cookie");
         let role = Role::Variable(if is_cookie { "COOKIE_SECRET" } else { name }.to_owned());

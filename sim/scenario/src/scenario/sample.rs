@@ -7,7 +7,6 @@ use crate::toml_file::draws::DrawnKey;
 use crate::toml_file::error::Problem;
 use crate::toml_file::reader::Spans;
 
-/// The number of seeds to sample.
 const SEEDS: u64 = 16;
 /// A file with more drawn keys than this is a swarm, which explores odd combinations on purpose.
 const FEW_DRAWS: usize = 4;

@@ -44,8 +44,8 @@ pub fn load(group: &mut ProducerGroup, text: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether a file appears to have `envelopes`, and the value of each record. A value that is not JSON is returned as a
-/// string.
+/// Whether a file appears to hold exported records, with keys and headers, and the value of each record. A value that
+/// is not JSON is returned as a string.
 pub fn contents(text: &str) -> Result<(bool, Vec<Value>), String> {
     let all = Vec::from_iter(records(text)?.into_iter().map(|sample| sample.json));
     if all.is_empty() || !all.iter().all(Exported::is_likely) {

@@ -70,7 +70,6 @@ pub struct ScheduledStep {
     pub partition: Option<u32>,
 }
 
-/// An action of a consumer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ConsumerStep {
     /// Move the position.
@@ -81,7 +80,6 @@ pub enum ConsumerStep {
     Resume,
 }
 
-/// The target of a seek.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SeekTarget {
     /// The log start offset.

@@ -1,7 +1,7 @@
 //! Generates the JSON Schema (draft 2020-12) of scenario files from the key tables that the parser and `explain` use.
 //!
 //! The schema accepts every file that Trial accepts. It cannot check consistency between keys, or numbers inside
-//! strings. It avoids `$ref`, because editors would lose the description next to one.
+//! strings. It avoids `$ref`, because editors ignore a `description` that is next to a `$ref`.
 
 use broker_core::config::{GroupConfig, Quirks, Setting, SettingType};
 use reports::units::{bytes_pattern, duration_pattern, nanoseconds_pattern, signed_duration_pattern};
@@ -227,7 +227,7 @@ fn checks() -> Vec<&'static str> {
 fn add_rule(schema: &mut Value, section: &Section, rule: Rule) {
     let each = |keys: &[&str]| keys.iter().map(|key| json!({ "required": [key] })).collect::<Value>();
     match rule {
-        // These keys are not among the properties, so the schema already rejects them.
+        // The keys that these rules name are not among the schema's `properties`, so it already rejects them.
         Rule::Planned(_) | Rule::Refused(_) => {}
         Rule::ExactlyOne(keys) if schema.get("oneOf").is_some() => {
             add_constraint(schema, json!({ "oneOf": each(keys) }))

@@ -95,7 +95,6 @@ fn read_mechanisms(value: &Value<'_>) -> Option<Vec<Mechanism>> {
 }
 
 impl Security {
-    /// The maximum number of `users`.
     pub const MAX_USERS: usize = 100;
 
     /// Whether every client needs a password or a private key to connect.

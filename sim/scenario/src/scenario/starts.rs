@@ -89,7 +89,7 @@ impl Scenario {
 }
 
 /// Whether the consumers use the Java client and their settings under `key` state `auto.offset.reset`. `None` if
-/// `start` is zero, since they cannot be late.
+/// `start` is zero, since the setting matters here only for consumers that start after the first producer.
 pub(super) fn states_reset(table: &Table<'_>, key: &str, start: Duration) -> Option<bool> {
     let settings = table.get(key).filter(|_| !start.is_zero())?;
     let is_java = settings.library().is_none_or(|library| library == Library::Java);

@@ -167,7 +167,6 @@ pub enum StubKind {
     /// HTTP/1.1.
     #[default]
     Http,
-    /// SMTP.
     Smtp,
 }
 

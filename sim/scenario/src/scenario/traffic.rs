@@ -109,7 +109,7 @@ impl Scenario {
         });
         let workers = self.workers.iter().enumerate().map(|(index, group)| {
             let service = self.services.iter().find(|it| group.service.as_ref() == Some(&it.name));
-            // A failing attempt fails before it calls the service.
+            // An attempt that fails because of `failure` or `poison` never calls the service.
             let calls = (1.0 - group.failure) * (1.0 - group.poison);
             let waiting = service.map_or(0.0, |service| calls * service.latency.as_secs_f64());
             Reader {
@@ -196,7 +196,8 @@ impl Scenario {
         }
         let topics = workers.scaled_topics().filter_map(|name| self.topic(name));
         let partitions: u32 = topics.map(|topic| self.max_partitions(topic)).sum();
-        // KEDA rounds down before it applies its cap, and Kubernetes rounds up, so one worker may be idle.
+        // KEDA rounds the wanted number of workers down before it caps it at the partition count, but Kubernetes then
+        // rounds up. So there can be one more worker than partitions.
         autoscale.max_replica_count.min(partitions + 1).max(workers.count)
     }
 

@@ -148,7 +148,7 @@ impl WorkerProgram {
     }
 }
 
-/// When a worker commits the offset after a record.
+/// When a worker commits the offset of a record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum CommitMode {
     /// Before processing the polled records: at most once.

@@ -255,7 +255,7 @@ fn read_commit(table: &Table<'_>) -> Option<CommitMode> {
         return Some(commit);
     }
     let library = library_of(table).unwrap_or_default();
-    // In the Java client, setting the interval makes sense only with auto-commit.
+    // Setting the interval in the Java client makes sense only with auto-commit, so it implies that mode.
     let has_interval = library == Library::Java && stated("auto.commit.interval.ms").is_some();
     Some(match is_auto {
         Some(true) => CommitMode::Auto,
@@ -265,8 +265,8 @@ fn read_commit(table: &Table<'_>) -> Option<CommitMode> {
     })
 }
 
-/// Resets `enable.auto.commit` to its default. `commit` already reflects the stated value, which must not conflict with
-/// a later change of `commit`.
+/// Resets `enable.auto.commit` to its default. `commit` has already been derived from the stated value. If the value
+/// were kept, it would conflict with any later change of `commit`.
 fn without_commit_switch(config: ConsumerConfig) -> ConsumerConfig {
     ConsumerConfig {
         enable_auto_commit: with_defaults(&ConsumerConfig::default(), config.trial_client).enable_auto_commit,

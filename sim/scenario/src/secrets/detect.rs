@@ -45,7 +45,7 @@ const ATTRIBUTES: [&str; 27] = [
     "timeout",
     "ttl",
 ];
-/// Like [`ATTRIBUTES`], but matched only as a whole word, since `account` ends in `count`.
+/// Like [`ATTRIBUTES`], but matched only as a whole word, so that `count` does not match `account`.
 const ATTRIBUTE_WORDS: [&str; 19] = [
     "id",
     "topic",
@@ -173,8 +173,8 @@ fn is_quantity(value: &str) -> bool {
     value.len() <= 10 && number.parse::<f64>().is_ok()
 }
 
-/// Whether a text is a JAAS entry. Its options are treated as separate secrets, so that the entry stays valid without
-/// them.
+/// Whether a text is a JAAS entry. Its secret options are found one by one, so that redacting them leaves the rest of
+/// the entry valid.
 fn is_jaas(text: &str) -> bool {
     text.contains("LoginModule")
 }
@@ -230,7 +230,7 @@ pub fn find(role: &Role, text: &str) -> Vec<NamedSecret> {
     found
 }
 
-/// Whether a value could also be a user, a database or a topic, as `postgres` is.
+/// Whether a value is a short or plain word, such as `postgres`, that could also name a user, a database or a topic.
 pub fn is_ordinary_word(value: &str) -> bool {
     value.len() < 8 || value.len() < 12 && value.bytes().all(|byte| byte.is_ascii_lowercase())
 }

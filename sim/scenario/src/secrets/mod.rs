@@ -1,8 +1,8 @@
 //! Finds the secrets in scenario files and on the command line.
 //!
 //! The values found are registered with [`reports::secrets::hide`]. When the user's text is quoted verbatim, it is also
-//! [`masked`] by position, which covers passwords too ordinary to be replaced everywhere. Files are only tokenized, not
-//! parsed, because an invalid file must not leak its secrets either.
+//! [`masked`] by position. That covers passwords such as `postgres`, which are too common to replace in all output.
+//! Files are only tokenized, not parsed, because an invalid file must not leak its secrets either.
 
 pub mod detect;
 

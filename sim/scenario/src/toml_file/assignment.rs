@@ -17,7 +17,6 @@ pub struct Assignment {
 }
 
 impl Assignment {
-    /// The full `KEY=VALUE` text.
     pub fn as_str(&self) -> &str {
         &self.text
     }

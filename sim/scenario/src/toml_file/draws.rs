@@ -293,7 +293,7 @@ pub(super) fn is_draw(table: &DeTable<'_>, takes: Option<Type>) -> bool {
         return false;
     }
     let has_only = |names: &[&str]| table.keys().all(|key| names.contains(&key.get_ref().as_ref()));
-    // Network links also have `from` and `to` keys, but are not ranges.
+    // A table that declares a `from` key, such as a network link, is not a range.
     let has_ends = takes
         .and_then(Type::section)
         .is_some_and(|section| section.key(FROM).is_some());

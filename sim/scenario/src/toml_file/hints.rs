@@ -90,8 +90,8 @@ pub(super) fn unknown_key(
 
     let typo = |near: &str| format!("did you mean `{near}`?");
     let near = nearest(name, known.iter().copied());
-    // A singular/plural mix-up (`topic` for `topics`) counts as a typo even if another table has that key. Other near
-    // matches (`brokers` for `workers`) are first checked for being misplaced.
+    // A singular/plural mix-up (`topic` for `topics`) counts as a typo even if another table has that key. Any other
+    // similar name (`brokers` for `workers`) counts as a typo only if the key does not belong in another table.
     let plural = near.filter(|near| near.trim_end_matches('s') == name.trim_end_matches('s'));
     let hint = synonym(name, section)
         .or_else(|| plural.map(typo))

@@ -72,7 +72,6 @@ pub(crate) const fn optional(name: &'static str, takes: Type, meaning: &'static 
 /// The type of a key's value.
 #[derive(Clone, Copy, Debug)]
 pub enum Type {
-    /// Any string.
     String,
     /// A string that matches a pattern.
     Form(&'static Form),
@@ -112,12 +111,9 @@ pub enum Type {
     /// A bandwidth: `125MB/s`.
     Bandwidth,
     List(&'static Type),
-    /// A non-empty list.
     NonEmpty(&'static Type),
     Table(&'static Section),
-    /// A list of tables.
     Tables(&'static Section),
-    /// A non-empty list of tables.
     NonEmptyTables(&'static Section),
     /// A table that maps the names of record counters or checks to integers. The value for a check is at least 1.
     Counts,

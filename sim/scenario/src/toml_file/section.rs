@@ -144,8 +144,8 @@ impl<'a, T: 'a> Binding<'a, T> {
         )
     }
 
-    /// For a field that changes the defaults of the earlier keys `others`. Whenever `applies` is true, concise output
-    /// writes those keys even if they have their default values.
+    /// For a field that changes the defaults of the earlier keys `others`. If `applies` is true for the field,
+    /// [`Written::concise`] writes those keys even if they have their usual default values.
     pub(crate) fn keeping(self, others: Names, applies: impl FnOnce(&T) -> bool + 'a) -> Binding<'a, T> {
         let Binding { read, write } = self;
         Binding::new(read, move |field, written, names| {
@@ -274,7 +274,7 @@ pub(crate) fn settings_stating<'a, T: KafkaSettings + 'a>(base: T, stated: Optio
             let entries = settings.iter().map(|(name, value)| format!("\"{name}\" = {value}"));
             return written.put(names[0], writer::inline(entries));
         }
-        // A default must be written too if reading the other keys would derive another value for it.
+        // Also write a setting that has its default value, if omitting it would make the reader derive another one.
         let keys: Vec<String> = writer::changed(field, &unchanged).keys().cloned().collect();
         let mut changed = writer::changed(field, &field.clone().completed(&keys));
         changed.extend(writer::changed(field, &unchanged));

@@ -515,7 +515,7 @@ impl OutOfBounds {
         let numbers = settings
             .iter()
             .filter_map(|(key, value)| Some((key.as_str(), value.as_integer()?)));
-        // Few values are outside the range that every setting accepts, and only those need to be looked up.
+        // For speed, search `MINIMUMS` and `INTS` only for the few values outside the range that all settings accept.
         let min = MINIMUMS.iter().map(|(_, min)| *min).max().unwrap_or(0);
         let (small, large): (Vec<_>, Vec<_>) = numbers
             .filter(|(_, value)| !(min..=i64::from(i32::MAX)).contains(value))

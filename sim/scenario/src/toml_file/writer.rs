@@ -88,7 +88,6 @@ impl Written {
         }
     }
 
-    /// Adds a subtable.
     pub fn table(&mut self, table: Written) {
         self.tables.push((table, false));
     }

@@ -1,8 +1,8 @@
 //! Containers: programs with a root file system of their own.
 //!
-//! A container is created once per trial, as an overlay of its image in the mount namespace of the launcher's parent
-//! process. Each program that enters it gets a copy of that namespace, binds the mounts, and makes the overlay its
-//! root.
+//! A container is created once per trial, as an overlay of its image. The overlay is mounted in the namespace of the
+//! launcher's parent, the process from which all programs are forked. Each program that enters the container gets a
+//! copy of that namespace, binds the mounts, and makes the overlay its root.
 
 mod kept;
 mod storage;
@@ -84,7 +84,7 @@ impl Container {
             let target = tree::resolve(&top, &mount.target).map_err(failed_to("mount", &mount.target))?;
             targets.push((target, mount));
         }
-        // Skip a mount on /dev/shm. Deployments only use one to enlarge it, and programs need the trial's folder there.
+        // Skip a mount on /dev/shm, which would hide the trial's folder. Deployments only add one to get more space.
         targets.retain(|(target, _)| Path::new("/").join(target) != Path::new(MOUNT_POINT));
         targets.sort_by(|(one, _), (other, _)| one.cmp(other));
         let mut mounts = Vec::new();
@@ -191,7 +191,7 @@ impl Container {
         Ok(())
     }
 
-    /// Whether the container can only hold its image's files: it has no mounts, and no process has run in it.
+    /// Whether the container is sure to hold only its image's files: it has no mounts, and no process has run in it.
     pub fn is_pristine(&self) -> bool {
         self.first_process.is_none() && self.mounts.is_empty()
     }

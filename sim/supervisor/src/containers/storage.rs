@@ -23,7 +23,8 @@ pub struct Storage {
     /// The writable substitute for each mounted host path. Containers that mount the same path see each other's
     /// changes.
     substitutes: BTreeMap<PathBuf, PathBuf>,
-    /// The trees created so far, as the supervisor's paths. Their files may reuse the inodes of deleted files.
+    /// The trees created so far, as the supervisor's paths. Their files may reuse the inodes of deleted files, so the
+    /// supervisor must drop its state for those inodes.
     pub created: Vec<PathBuf>,
 }
 

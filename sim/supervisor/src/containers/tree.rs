@@ -88,7 +88,7 @@ pub fn copy(from: &Path, to: &Path, time: &dyn Fn(&Metadata) -> Timespec) -> io:
         for name in names {
             copy(&from.join(&name), &to.join(&name), time)?;
         }
-        // The copy must be removable.
+        // Give the owner full access, so that the copy can be removed.
         fs::set_permissions(to, Permissions::from_mode(metadata.mode() | 0o700))?;
     } else if kind.is_file() {
         fs::copy(from, to)?;
@@ -119,8 +119,8 @@ pub fn walk(path: &Path, visit: &mut dyn FnMut(&Path, &Metadata)) {
     }
 }
 
-/// Adds the permissions that the supervisor needs to read and remove a tree. Programs ignore permissions, so they may
-/// leave inaccessible files.
+/// Adds the permissions that the supervisor needs to read and remove a tree. Programs in containers bypass permission
+/// checks, so they may leave files that the supervisor cannot access.
 pub fn unlock(folder: &Path) {
     walk(folder, &mut |path, metadata| {
         let needed = if metadata.is_dir() { 0o700 } else { 0o400 };

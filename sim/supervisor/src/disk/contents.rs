@@ -161,7 +161,7 @@ fn restore(file: &File, entry: &Entry<UndoData>, part: &Range<u64>) -> io::Resul
     if part.end <= before.size {
         return Ok(old.len() as u64);
     }
-    // A file ends at the first appended sector that is lost, as on ext4, which stores the size after the data.
+    // Cut the file at the first appended sector that is lost, as ext4 would: it updates the size after the data.
     let end = if part.start == start {
         before.size
     } else {

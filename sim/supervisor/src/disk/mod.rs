@@ -230,7 +230,7 @@ impl Disks {
             self.commit_other_hosts_names(host, &edit.location.path);
         }
         if self.settings(host).auto_da_alloc && matches!(change.kind, ChangeKind::Resize { to: 0, .. }) {
-            // ext4 wrote the previous version back when the file was closed.
+            // This truncation replaces the previous contents, which ext4 wrote back when the file was last closed.
             self.write_back(edit.inode);
         }
         let entry = edit.before.map(|before| self.entry(change, before, now));
@@ -251,7 +251,7 @@ impl Disks {
         };
         self.admit(location, &kind, 0)?;
         let settings = self.settings(location.host);
-        // A move from outside the disk arrives here as a final `Create`.
+        // A move from outside the disk is passed in as a `Create` with `is_final` set.
         let is_move = matches!(operation, NameOp::Rename(..)) || is_final && kind == ChangeKind::Create;
         let replaces = settings.auto_da_alloc && is_move && lstat(&target.path).is_ok();
         let follows_replacement = self
@@ -295,7 +295,7 @@ impl Disks {
         self.commit_names(name_change.host, Durable::WrittenBackBy(now));
         let entry = self.entry(name_change.change, name_change.inverse, now);
         let disk = self.disks.entry(name_change.host).or_default();
-        // The data reaches the disk before the rename does, so only the rename can be lost.
+        // With `auto_da_alloc`, the new file's data is written before the rename, so only the rename can be lost.
         if let Some(file) = name_change.replaced.and_then(|path| lstat(path).ok())
             && let Some(contents) = self.files.get_mut(&Inode::of(&file))
             && contents.oldest().is_some()

@@ -47,7 +47,8 @@ impl Disks {
         let replacement = disk.names.iter().position(|entry| {
             is_in_open_commit(entry.sequence, entry.time) && disk.replacements.contains(&entry.sequence)
         });
-        // An ordinary write can also be lost by tearing. A replacement is atomic, so it gets a second draw instead.
+        // If `loses_all` is false, ordinary writes can still be torn, but an atomic replacement of a file survives. So
+        // draw again if there is a replacement, to give it a second chance to be lost.
         let loses_all = draw(random, 1) == 0 || replacement.is_some() && draw(random, 1) == 0;
 
         let kept_names = match (disk.settings.auto_da_alloc && !disk.settings.loses_names, loses_all) {

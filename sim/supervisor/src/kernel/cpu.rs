@@ -7,8 +7,8 @@ use rustix::thread::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity}
 /// The core of each supervisor in this process.
 static TAKEN: Mutex<Vec<usize>> = Mutex::new(Vec::new());
 
-/// Pins the calling thread, and the processes that it starts, to one core. They never run concurrently, and waking an
-/// idle core would cost more than the rest of a ptrace stop.
+/// Pins the calling thread, and the processes that it starts, to one core. They never run concurrently, and switching
+/// between them at a ptrace stop would take more than twice as long if it had to wake an idle core.
 pub struct Pinned(usize);
 
 impl Pinned {

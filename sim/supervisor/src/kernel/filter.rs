@@ -97,7 +97,8 @@ fn build(traps: Traps, is_container: bool) -> Vec<u8> {
     if is_container {
         trapped_options.extend([PR_SET_KEEPCAPS, PR_SET_SECUREBITS, PR_CAPBSET_DROP, PR_CAP_AMBIENT]);
     }
-    // Only glibc's dynamic linker sets `MAP_DENYWRITE` when it maps a library, and an image may use musl's.
+    // An `mmap` of a library's code must be trapped. glibc's dynamic linker marks it with `MAP_DENYWRITE`, but a
+    // container may use musl's, which does not, so trap every executable mapping there.
     let no_library = if is_container {
         without(2, PROT_EXEC)
     } else {

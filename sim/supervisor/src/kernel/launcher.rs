@@ -129,8 +129,8 @@ pub struct Launch {
 }
 
 pub struct Launcher {
-    /// The helper processes, with the parent last. In a PID namespace the parent is process 1, and is preceded by the
-    /// process that created the namespace.
+    /// The helper processes, ending with the parent from which programs are forked. In a PID namespace the parent is
+    /// process 1, and is preceded by the process that created the namespace.
     helpers: Vec<Tracee>,
     scratch: u64,
     /// The trial's folder as programs see it.

@@ -42,7 +42,7 @@ impl Status {
 pub fn cpu_ticks(tracee: Tracee) -> Option<u64> {
     let stat = fs::read(format!("/proc/{0}/task/{0}/stat", tracee.0)).ok()?;
     let stat = String::from_utf8_lossy(&stat);
-    // The thread's name, in parentheses, may contain anything.
+    // Split at the last `)`, because the thread's name, in parentheses, may contain anything.
     let times = stat.rsplit_once(')')?.1.split_whitespace().skip(11).take(2);
     times.map(|ticks| ticks.parse::<u64>().ok()).sum()
 }

@@ -34,7 +34,7 @@ impl<'a> Stepper<'a> {
         let registers = Registers::of(tracee.0)
             .ok()
             .filter(|registers| registers.number() < 0)?;
-        // Unblock SIGTRAP. If it were blocked, a step would reset its handler.
+        // Unblock SIGTRAP, which each step raises. If it were blocked, the kernel would reset the program's handler.
         let signal_mask = sys::signal_mask(tracee.0).ok()?;
         sys::set_signal_mask(tracee.0, signal_mask & !(1 << (libc::SIGTRAP - 1))).ok()?;
         Some(Stepper {

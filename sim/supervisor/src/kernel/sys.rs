@@ -346,8 +346,8 @@ pub fn find(bytes: &[u8], pattern: &[u8]) -> Option<usize> {
     (!found.is_null()).then(|| found.addr() - bytes.as_ptr().addr())
 }
 
-/// Zeroed memory that is excluded from core dumps and from forked children. Each trial forks, which would otherwise
-/// copy its page tables.
+/// Zeroed memory that is excluded from core dumps and from forked children. Each trial forks this process, and would
+/// otherwise pay for copying the page tables of this memory.
 pub struct PrivateBytes(*mut c_void, usize);
 
 // SAFETY: the value owns its mapping, like a `Box<[u8]>`.

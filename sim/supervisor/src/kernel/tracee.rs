@@ -52,8 +52,8 @@ impl Tracer {
                 }
                 None => {}
             }
-            // Wait for any thread. Waiting for only this one could hang, since a main thread's exit is reported after
-            // the other threads'.
+            // Wait for any thread. Waiting for only this one could hang, because the kernel reports a main thread's
+            // exit only once the exits of all its other threads have been collected.
             let (reporter, stop) = match sys::wait_any() {
                 Ok((tid, status)) => decode(tid, status),
                 Err(Errno::INTR) => continue,
@@ -105,7 +105,7 @@ impl Tracer {
         loop {
             match self.resume(tracee, Request::Continue(0)) {
                 Stop::Trapped => return Ok(()),
-                // A traced thread stops even for the signals that it ignores.
+                // Discard the signal, which has no handler. A traced thread stops even for signals that it ignores.
                 Stop::Signal(_) => {}
                 _ => return Err(Errno::SRCH),
             }

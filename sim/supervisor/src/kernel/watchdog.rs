@@ -112,7 +112,7 @@ impl Shared {
     fn monitor(&self, limit: Duration, waits: impl Fn() -> bool) {
         let mut stall = Stall::default();
         while waits() {
-            // Holding this lock prevents another thread from being resumed meanwhile.
+            // While this lock is held, the supervisor cannot resume a different traced thread.
             let mut period = self.period();
             let tracee = Tracee(self.running.load(Relaxed));
             let progress = self.progress.load(Relaxed);

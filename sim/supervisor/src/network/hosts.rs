@@ -19,8 +19,8 @@ pub struct Host {
     pub name: String,
     /// The host's other names, which several hosts may share.
     pub aliases: Vec<String>,
-    /// The ports claimed by the supervisor's caller that this host's connections to [`Topology::forwarded`] addresses
-    /// go to. Any open one may be used.
+    /// Where this host's connections to [`Topology::forwarded`] addresses go: ports that the supervisor's caller has
+    /// claimed. Any open one may be used.
     pub forwards_to: Vec<u16>,
     pub attachment: Attachment,
 }

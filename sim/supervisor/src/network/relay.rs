@@ -74,7 +74,7 @@ pub enum Delivery {
 pub(super) enum Server {
     Host(HostId),
     /// The name server, with the name of the program that queries it.
-    NameServer {
+    Dns {
         program: String,
     },
     Missing,
@@ -98,8 +98,8 @@ pub struct Relay {
     connections: BTreeMap<ConnectionId, Connection>,
     opened: u64,
     traffic: Vec<(ConnectionId, Traffic)>,
-    /// The supervisor's peer of each socket whose connection attempt failed, by inode. It is reused, since TCP can
-    /// retry but a Unix socket connects only once.
+    /// For each program socket whose connection attempt failed, by inode: the supervisor's end of it. A retry reuses
+    /// that end, since a TCP socket can connect again but the underlying Unix socket cannot.
     spare: BTreeMap<u64, OwnedFd>,
     /// The inodes of the programs' sockets that are to be reset, each with its peer.
     resets: Vec<(u64, OwnedFd)>,
@@ -202,7 +202,7 @@ impl Network {
         } = &self.relay.connections[&id];
         let host = match server {
             Server::Host(host) if server_end.socket.is_none() => *host,
-            Server::Host(_) | Server::NameServer { .. } => return Ok(()),
+            Server::Host(_) | Server::Dns { .. } => return Ok(()),
             Server::Missing => return Err(Errno::CONNREFUSED),
         };
         let Socket { local, peer, .. } = self.sockets[&client_end.inode.expect("the client has a socket")];
@@ -426,7 +426,7 @@ impl Network {
 
     fn respond_to_queries(&mut self, id: ConnectionId) {
         let Some(Connection {
-            server: Server::NameServer { program },
+            server: Server::Dns { program },
             client,
             ends: [client_end, server_end],
             ..

@@ -40,7 +40,7 @@ impl Network {
                 socket,
                 inode,
                 from,
-                Server::NameServer {
+                Server::Dns {
                     program: program.to_owned(),
                 },
             );
@@ -118,8 +118,8 @@ impl Network {
         Err(Errno::CONNREFUSED)
     }
 
-    /// The host name for an address. A host also reaches its own ports at the real machine's addresses, which is how
-    /// Tomcat wakes its acceptor when it stops.
+    /// The host name for an address. An address of the real machine means `localhost` if the host has listened on that
+    /// port. Tomcat connects to itself that way to wake its acceptor when it stops.
     fn name_at(&self, from: HostId, to: SocketAddrV4) -> String {
         let name = self.hosts.name_of(*to.ip());
         let is_alias = !self.hosts.named(&name, from).is_empty() || self.hosts.is_forwarded(&name, to.port());

@@ -106,7 +106,7 @@ impl Descriptors {
         let files = distinct.iter().map(|found| found.save(outputs, network, quota));
         let mut files: Vec<OpenFile> = files.collect::<io::Result<_>>()?;
         pair_ends(&mut files, &distinct)?;
-        // Keep the spare numbers clear of the lowest free numbers, which a newly opened file gets first.
+        // Start the spare numbers above all used ones, and above 8, since a file first opens at the lowest free number.
         let highest = tables.iter().flatten().map(|entry| entry.number).fold(8, u64::max);
         Ok(Descriptors {
             files,

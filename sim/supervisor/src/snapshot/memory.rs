@@ -1,7 +1,7 @@
 //! Saves a process's mappings, and the pages that differ from their backing files or from zeros.
 //!
-//! Pages are copied into the new process rather than mapped, because a mapped page would keep the snapshot's bytes
-//! after `MADV_DONTNEED`.
+//! Pages are copied into the new process rather than mapped from the snapshot. After `MADV_DONTNEED`, a mapped page
+//! would revert to the snapshot's bytes, where the program expects zeros or its file's contents.
 
 use core::ops::Range;
 use std::fs::{self, File};
@@ -117,7 +117,7 @@ impl Memory {
                 remote.call(libc::SYS_close, &[fd])?;
             }
         }
-        // No auxiliary vector follows, and a descriptor of -1 keeps the executable.
+        // The remaining fields of `prctl_mm_map`: no auxiliary vector, and an `exe_fd` of -1 to keep the executable.
         let layout = [&self.layout[..], &[0, u64::MAX << 32]].concat();
         let size = size_of_val(&layout[..]) as u64;
         let arguments = [
@@ -241,7 +241,7 @@ fn mappings(tracee: Tracee) -> io::Result<Vec<Mapping>> {
                 let if_set = |(name, value)| flags.contains(name).then_some(value);
                 mapping.flags = MAP_FLAGS.into_iter().filter_map(if_set).sum();
                 mapping.advice = ADVICE.into_iter().filter_map(if_set).collect();
-                // A shared mapping of a file that was opened only for reading lacks this flag.
+                // `sh` is not set for a shared mapping of a read-only file, so such a mapping is treated as private.
                 mapping.is_shared = flags.contains("sh");
             }
             _ => mappings.extend(Mapping::parse(line)),

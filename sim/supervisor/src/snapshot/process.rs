@@ -42,8 +42,8 @@ impl ProcessState {
         }
         let limits = (0..RESOURCES).map(|resource| remote.query(nr::SYS_getrlimit, &[resource, SCRATCH_ADDRESS]));
         let limits = limits.collect::<Result<_>>()?;
-        // A barrier command fails unless the process has registered for it. The registration command is the next higher
-        // bit.
+        // Find the registered barriers by trying each, since an unregistered one fails. A barrier's registration
+        // command is its own command shifted left by one bit.
         let barriers = [
             libc::MEMBARRIER_CMD_PRIVATE_EXPEDITED,
             libc::MEMBARRIER_CMD_PRIVATE_EXPEDITED_SYNC_CORE,

@@ -23,7 +23,7 @@ impl<'a> Remote<'a> {
     pub fn new(tracer: &'a mut Tracer, tracee: Tracee) -> Result<Remote<'a>> {
         let mut registers = Registers::of(tracee.0)?;
         registers.set_instruction_pointer(SPARE_CODE_ADDRESS);
-        // Clear the stack pointer, because `sigaltstack` checks which stack the thread is on.
+        // Clear the stack pointer, because `sigaltstack` fails if the thread appears to be on its signal stack.
         registers.set_stack_pointer(0);
         registers.store(tracee.0)?;
         let injector = Injector::new(tracer, tracee)?;

@@ -41,8 +41,8 @@ pub(super) struct Call {
     pub transferred: usize,
     /// How often the call has been tried and would have blocked.
     pub attempts: usize,
-    /// The call only touches files. Such calls take no time and never switch threads, so that caches on disk cannot
-    /// change a run.
+    /// The call only touches files. Such calls take no time and never switch threads, so that a run is the same whether
+    /// or not a program finds its cache files on disk.
     pub is_local: bool,
     /// The call has been added to the journal and charged to its thread.
     pub is_counted: bool,

@@ -60,8 +60,8 @@ impl Supervisor {
         self.reset_sockets();
     }
 
-    /// A Unix socket only gets `ECONNRESET` if its peer closes with unread bytes, so send one byte on the program's
-    /// behalf first.
+    /// Resets the programs' sockets that the relay has marked. A Unix socket only gets `ECONNRESET` if its peer closes
+    /// with unread bytes, so this first sends the peer one byte on the program's behalf.
     fn reset_sockets(&mut self) {
         for (inode, peer) in self.network.take_resets() {
             if let Some(socket) = self.find_socket(inode) {

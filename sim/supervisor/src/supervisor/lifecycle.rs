@@ -128,7 +128,8 @@ impl Supervisor {
     /// grace period would. That produces a warning, unless `is_last` marks this as the trial's final stop.
     ///
     /// This is needed for MongoDB: while a replica set shuts down, its oplog thread throws and catches exceptions until
-    /// another thread sets a flag. That loop makes no system call, and is too long to be parked at a fixed point.
+    /// another thread sets a flag. That loop makes no system call, and has too many instructions for `spins` to detect
+    /// it.
     pub fn terminate_database(&mut self, program: ProgramId, is_last: bool) {
         self.programs[program.0].database_stop = Some(DatabaseStop { at: self.now, is_last });
         self.terminate(program);
@@ -357,8 +358,8 @@ impl Supervisor {
         self.timers.remove_where(|(process, _)| process == id);
         self.unpolled += 1;
         if self.programs[program.0].root == Some(id) {
-            // A container ends with its process 1. The exception is death by the stop signal, which a real process 1
-            // without a handler would have ignored.
+            // A container ends with its process 1, unless that died of the stop signal. Linux would not have delivered
+            // that signal to a real process 1 without a handler.
             let Program {
                 container,
                 is_stopping,
@@ -367,7 +368,8 @@ impl Supervisor {
             } = self.programs[program.0];
             let goes_on = is_stopping && (container.is_none() || status.signal() == Some(stop_signal));
             match self.processes_where(|process| process.program == program).first() {
-                // A shell dies of SIGTERM immediately, while the service that it started is still shutting down.
+                // Keep the program alive: a shell dies of SIGTERM at once, while the service that it started is still
+                // shutting down.
                 Some(&oldest) if goes_on => self.programs[program.0].root = Some(oldest),
                 _ => {
                     self.kill(program);

@@ -123,7 +123,7 @@ pub struct Supervisor {
     stalls: stalls::Stalls,
     futexes: Futexes,
     timers: Timers,
-    /// Indexed by tag.
+    /// The timerfds, indexed by the tag that `sys::set_timer_tag` stored in each.
     timer_descriptors: Vec<calls::TimerDescriptor>,
     journal: Journal,
     programs: Vec<Program>,

@@ -41,8 +41,8 @@ pub(super) struct LastRefused {
     call: Option<Refused>,
     /// A refused optional feature that most programs can do without. Cleared once its thread waits or does other work.
     probe: Option<Refused>,
-    /// A copy of `probe`, with the phrases that an error message about it would contain. Not cleared by other work,
-    /// since printing a traceback counts as such.
+    /// A copy of `probe`, with the phrases that an error message about it would contain. It is not cleared when the
+    /// thread does other work, because that work may be printing the traceback.
     quotable: Option<(Refused, Vec<String>)>,
 }
 
@@ -105,8 +105,8 @@ impl Supervisor {
         };
     }
 
-    /// Like [`Self::last_refusal`], for a refusal that seemed harmless. Also returns the phrases that would show
-    /// otherwise in the program's output.
+    /// Like [`Self::last_refusal`], for a refused optional feature. Also returns phrases which, if they appear in the
+    /// program's output, show that the refusal caused the failure.
     pub fn last_probe(&self, program: ProgramId) -> Option<(String, Vec<String>)> {
         let (refused, phrases) = self.programs[program.0].last_refused.quotable.as_ref()?;
         (self.now < refused.expires).then(|| (refused.clause(), phrases.clone()))

@@ -175,7 +175,8 @@ impl Supervisor {
         } else {
             calls::handle(self, &mut call)
         };
-        // Time must pass for a program that retries until a disk fault is over.
+        // A call that failed from a disk fault must take time, or a program that retries it would never see the fault
+        // end.
         call.is_local &= !matches!(handled, Err(Errno::NOSPC | Errno::IO));
         let step = handled.unwrap_or_else(|error| Step::Return(-error.raw_os_error() as u64));
         if !call.is_local && !std::mem::replace(&mut call.is_counted, true) {

@@ -21,8 +21,8 @@ use crate::scheduler::ThreadId;
 
 /// The maximum number of instructions per iteration for a loop to be recognised.
 const MAX_PERIOD: usize = 1_024;
-/// A cycle must repeat for this many instructions to be confirmed. By then, a counter in memory would show in the
-/// flags.
+/// A cycle must repeat for this many instructions to be confirmed. If the loop changed a counter in memory, the CPU
+/// flags would differ between iterations by then.
 const CONFIRMING_STEPS: usize = 128;
 /// A counting loop is a spin-wait if this many consecutive samples find `pause`. A single sample may hit a bounded spin
 /// by chance.
@@ -32,7 +32,7 @@ const ENDLESS_AT_EXIT: Nanos = 500 * MILLISECOND;
 /// The busy limit of a database during the trial's final stop. Earlier stops use the full limit, so that a slow machine
 /// does not make the database lose data.
 const LAST_STOP_LIMIT: Duration = Duration::from_millis(500);
-/// Calibration loops rarely wait for their work to take longer than this.
+/// How long a suspected calibration loop is delayed. Such loops rarely need to measure a longer time than this.
 const CALIBRATION: Nanos = 2 * SECOND;
 
 /// The spin detection state of a thread.
@@ -113,8 +113,9 @@ impl Loop {
 }
 
 impl Supervisor {
-    /// Delays a thread that has reached the busy limit while reading the clock, and returns whether it did so. The
-    /// delay ends a calibration loop for which no clock read costs enough.
+    /// Delays a thread that has reached the busy limit while reading the clock, and returns whether it did so. This
+    /// ends a calibration loop that must measure a longer time than any clock read costs (see
+    /// `clock::UNEVEN_READ_COSTS`).
     ///
     /// Only CPU time tells such a loop from ordinary work, and that differs between runs. So this is a last resort.
     pub(super) fn hold_if_calibrating(&mut self, caller: Caller, sample: Sample) -> bool {
@@ -153,8 +154,8 @@ impl Supervisor {
         // computation.
         let max_period = MAX_PERIOD.min(sample.computed.as_millis() as usize);
         spinning.parked = Loop::repeating(&mut stepper, max_period);
-        // A thread that has read the clock since its last sample is not in the same spin. .NET does this when it
-        // measures `pause`.
+        // If the thread has read the clock since its last sample, it is in a new spin, so restart the count. .NET does
+        // this when it measures how long `pause` takes.
         if spinning.sampled_at != self.page.time() {
             spinning.sampled_at = self.page.time();
             spinning.pausing_samples = 0;

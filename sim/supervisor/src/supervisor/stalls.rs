@@ -117,7 +117,7 @@ impl Stalls {
             if container.is_some_and(|container| container.volume_path(&path).is_some()) {
                 (Object::File, format!(" on {}", path.display()))
             } else if path.is_absolute() {
-                // Other files may be caches, which must not change a run.
+                // Stall only on files under `state`. Others may be caches, whose presence must not change a run.
                 let file = path.strip_prefix(&self.state).ok()?;
                 (Object::File, format!(" on $TRIAL_STATE/{}", file.display()))
             } else if matches!(fd, libc::STDOUT_FILENO | libc::STDERR_FILENO) {

@@ -125,7 +125,7 @@ fn the_seed_decides_the_order_of_threads() {
 fn the_seed_decides_random_numbers() {
     let outputs = outputs("random");
     let numbers: BTreeSet<&str> = outputs.iter().flat_map(|output| output.split(' ')).collect();
-    // Three sources of randomness for each seed, and one address for all.
+    // Each of the 6 seeds gives 3 distinct random numbers, and all seeds print the same heap address.
     assert_eq!(numbers.len(), 3 * 6 + 1, "{outputs:?}");
 }
 

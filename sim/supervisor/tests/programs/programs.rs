@@ -894,7 +894,7 @@ fn uses_ids() {
     }
     assert_eq!(wait(child).signal(), Some(libc::SIGTERM));
     let thread = thread::spawn(|| unsafe {
-        // glibc signals the other thread, and waits for it.
+        // glibc's `setuid` signals the process's other thread, and waits for it to change its user too.
         assert_eq!(libc::setuid(libc::getuid()), 0);
         rustix::thread::gettid().as_raw_pid()
     });

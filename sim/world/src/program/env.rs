@@ -201,7 +201,7 @@ impl Env {
                 return Poll::Ready(());
             }
             if !shared.lock().programs[program].has_consumed {
-                // Only registers the waker. Whether the deadline applies is decided on the next poll.
+                // Poll the timer only to be woken at the deadline. `is_stopping` then decides whether to stop.
                 _ = deadline.as_mut().poll(context);
             }
             Poll::Pending

@@ -45,7 +45,7 @@ pub struct AcknowledgeError {
 }
 
 /// The error of a failed poll, matching Kafka's exceptions. Except after [`PollError::Group`], the consumer remains
-/// usable: a partition without a valid position stalls until a seek, and the next poll reads the others.
+/// usable: a partition without a valid position stalls until a seek, and the next poll reads the other partitions.
 #[derive(Clone, PartialEq, Eq, Debug, Hash, thiserror::Error)]
 pub enum PollError {
     /// No position, and `auto.offset.reset=none` (NoOffsetForPartitionException).

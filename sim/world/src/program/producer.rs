@@ -233,7 +233,8 @@ pub struct Delivery {
     state: DeliveryState,
     /// The timer that ends the wait for buffer space (`max.block.ms`).
     blocked: Option<Sleep>,
-    /// The link to the record's input, which is written to the history once the record is enqueued or refused.
+    /// The input that this record is the output of. It is written to the history once the record is enqueued or
+    /// refused.
     transformed: Option<Box<Transformed>>,
 }
 

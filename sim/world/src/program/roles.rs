@@ -174,7 +174,7 @@ fn partitions_of(scenario: &Scenario, topic: &str) -> u32 {
 }
 
 impl Programs {
-    /// The readers that begin at the start of the log despite their reset policy.
+    /// The consumers and workers that begin at the start of the log even though their reset policy is `latest`.
     pub(crate) fn unread(&self, scenario: &Scenario) -> Vec<Unread> {
         let starts = scenario.starts().filter(|start| start.overrides_policy());
         Vec::from_iter(starts.map(|start| {
@@ -203,7 +203,8 @@ impl Programs {
         }))
     }
 
-    /// Appends `external` and the instances of the scenario's real programs.
+    /// Appends the real clients: `external` (the command, or all clients of `trial serve`), and then the instances of
+    /// the scenario's real programs.
     pub(crate) fn with_real_clients(mut self, scenario: &Scenario) -> Programs {
         self.push("external".to_owned(), Role::Real);
         for group in &scenario.programs {

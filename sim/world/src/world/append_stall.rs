@@ -81,7 +81,7 @@ fn request_of(input: &Input) -> Option<&Request> {
 fn appends(input: &Input) -> bool {
     match input {
         Input::Request { body, .. } => appends_on_io_thread(body) || appends_for_group(body),
-        // Fetches of the metadata log are exempt: it stalls in its syncs instead.
+        // Responses to fetches of the metadata log are not held back, because that log stalls when it syncs instead.
         Input::Response {
             body: Response::Fetch(body),
             ..
@@ -107,7 +107,7 @@ fn appends_on_io_thread(request: &Request) -> bool {
 /// Whether a group or share coordinator must append to its log before it responds to `request`.
 fn appends_for_group(request: &Request) -> bool {
     match request {
-        // Only the leader's request causes an append. The other members wait for its assignment.
+        // Only the group leader's request causes an append. The other members wait for its assignment.
         Request::SyncGroup(body) => !body.assignments.is_empty(),
         Request::ConsumerGroupHeartbeat(body) => body.member_epoch <= GroupEpoch::ZERO,
         Request::ShareGroupHeartbeat(body) => body.member_epoch <= GroupEpoch::ZERO,

@@ -1,7 +1,7 @@
 //! Events buffered for the observer.
 //!
-//! An observer cannot affect the trial, so events can reach it in batches. That keeps the checks' code in the CPU cache
-//! while a batch is handled, and the code of the world and the brokers in between.
+//! An observer cannot affect the trial, so events can reach it in batches. The checks and the simulation then run in
+//! long turns, so that the code of each stays in the CPU cache during its turn.
 
 use std::ops::Range;
 
@@ -13,7 +13,7 @@ use broker_core::types::{NodeId, Offset, TopicPartition};
 use sim_events::history::{At, Entry, Link, Observer, ResponseAnomaly, SimTime, Traffic, Uid, What};
 
 /// The batch size doubles after this many full batches. A short trial fits in the CPU cache, and a large batch would
-/// evict it. In a long trial, the state evicts the code instead, which each batch then has to reload.
+/// evict it. In a long trial, the trial's own data evicts the checks' code, so larger batches mean fewer reloads.
 const BATCHES_PER_SIZE: usize = 32;
 const FIRST_BATCH_SIZE: usize = 1_024;
 const MAX_BATCH_SIZE: usize = 16_384;
@@ -89,8 +89,8 @@ impl<'a> Backlog<'a> {
     /// Moves all of `entries` into the buffer.
     #[inline]
     pub(super) fn entries(&mut self, entries: &mut Vec<Entry>) {
-        // Deliver fault entries at once: routine traffic bypasses the buffer, but is judged by the faults active at its
-        // time.
+        // Deliver fault entries at once. Produce and Fetch traffic bypasses the buffer, and the checks must already
+        // know which faults are active when they judge it.
         let is_urgent = entries.iter().any(|entry| matches!(entry.what, What::Environment(_)));
         self.pending.push(ObserverCall::Entries(entries.len()));
         self.entries.append(entries);
@@ -119,9 +119,9 @@ impl<'a> Backlog<'a> {
         self.add(ObserverCall::Congested(at, node, until));
     }
 
-    /// Reports traffic immediately, because the message moves on to its receiver. Offset commits are copied and
-    /// buffered instead: they are not routine, and are so frequent that flushing for each would defeat the buffer. Each
-    /// connection's traffic stays in order.
+    /// Reports traffic immediately, because buffering would need a copy of the message. Offset commits are copied and
+    /// buffered instead: they may not overtake buffered events as [routine](Traffic::is_routine) traffic may, and are
+    /// so frequent that flushing for each would defeat the buffer. Each connection's traffic stays in order.
     #[inline]
     pub(super) fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>) {
         let is_committing = !self.committing.is_empty() && self.committing.contains(&link.number);

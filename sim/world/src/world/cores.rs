@@ -137,7 +137,7 @@ impl Cores {
     fn read(&mut self, now: u64, connection: ConnectionId, time: u64, busy_until: &mut u64) -> u64 {
         let (ConnectionId::Inbound(number) | ConnectionId::Outbound(number)) = connection;
         let begin = now.max(*busy_until);
-        // The core is only busy for `time`: it serves other threads while this one works through its queue.
+        // The core is only busy for `time`. It serves other threads while the request waits for its network thread.
         *busy_until = begin + time;
         self.swap_earliest(busy_until);
         self.queue_on_network_thread(number, begin, time)
@@ -192,7 +192,7 @@ impl Cores {
         }
     }
 
-    /// Stalls the other cores for `time`.
+    /// Stalls the cores in `others` for `time`. The caller stalls the node's own `busy_until`.
     pub(super) fn stall(&mut self, now: u64, time: u64) {
         for core in &mut self.others {
             *core = now.max(*core) + time;

@@ -186,7 +186,8 @@ impl World<'_> {
             if is_request {
                 node.usage.io_threads += cores.end_request(self.now, node.busy_until);
             }
-            // A thread that is blocked on the page cache frees its core. `max` covers a process that has just ended.
+            // A thread that is blocked on the page cache frees its core. `max` is needed if the process has just ended,
+            // which resets `busy_until` to now.
             node.busy_until = node.busy_until.saturating_sub(blocked).max(self.now);
             cores.swap_earliest(&mut node.busy_until);
         }
@@ -443,13 +444,14 @@ impl World<'_> {
         let end = match reason {
             HaltReason::Stopped => Environment::Ended,
             HaltReason::DamagedLog(_) => {
-                // The host moves the intact data to a new log directory.
+                // As if an operator had moved the intact data to a new log directory, which has a new id.
                 self.nodes[index].directories.logs.0 += 1;
                 Environment::DamageFound
             }
             _ => self.nodes[index].halted(),
         };
-        // Restart unless a fault keeps the node down: the one that stopped it may already be over, or there was none.
+        // Restart here unless a fault still keeps the node down. Otherwise nothing would: the fault that stopped the
+        // node may already be over, or there was none.
         let starts_again = matches!(
             end,
             Environment::Ended | Environment::DamageFound | Environment::DiskFailed { .. }
@@ -489,7 +491,7 @@ impl World<'_> {
                 node.disk.write(file, at, bytes);
             }
             DiskOp::Truncate { file, len } => node.disk.truncate(file, len),
-            // The removal or replacement that follows reports the new size.
+            // Do not report the disk's new size yet. The removal or replacement that follows a link does that.
             DiskOp::Link { file, link } => {
                 node.page_cache.rename(file, link);
                 return node.disk.link(file, link);
@@ -631,7 +633,8 @@ impl World<'_> {
     }
 }
 
-/// The scenario's topics come first: a client that starts at once must not create them with the defaults.
+/// Turns off auto-creation in a Metadata request. Used until the scenario's topics exist, so that an early client
+/// cannot create them with the default settings.
 #[cold]
 #[inline(never)]
 fn forbid_topic_creation(request: &mut Request) {

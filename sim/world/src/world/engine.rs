@@ -605,7 +605,8 @@ impl<'a> World<'a> {
         }
     }
 
-    /// Reports the byte counters of the servers' network cards to the observer. They have not changed since `time`.
+    /// Reports the byte counters of the servers' network cards to the observer, as a sample taken at `time`. That may
+    /// be in the past, as long as the counters have not changed since.
     #[cold]
     fn sample_network(&mut self, time: u64) {
         if !self.observer.wants_stored {

@@ -48,7 +48,7 @@ pub(super) enum WorldEvent {
     Heal,
     /// Check whether the cluster has settled.
     Settle,
-    /// The environment switches to this seed.
+    /// The trial forks: from now on, its environment (such as network latencies) is drawn from this seed.
     Fork(u64),
     /// A timer for real programs fires.
     Program(ProgramTimer),
@@ -111,7 +111,8 @@ pub(super) struct DiskDone {
 /// The pending result of a disk operation.
 pub(super) enum Reply {
     Ready(DiskReply),
-    /// The bytes of a read. They are only joined on completion, because a starting broker reads all its files at once.
+    /// The bytes of a read. They are only joined into one buffer on completion, to save memory: a starting broker reads
+    /// all its files at once.
     Read(Rope),
 }
 

@@ -49,7 +49,8 @@ impl Filters {
         let Message { route, size, body, .. } = message;
         let mut found: Option<Verdict> = None;
         for (fault, filter) in &mut self.filters {
-            // Filters recognize a response by its body, which the world does not have for a real node, so pass a dummy.
+            // Filters recognize a response by its body. The world does not have the body of a real Kafka node's
+            // response, so it passes this dummy instead.
             let mut opaque = Response::from(HeartbeatResponse { error: ErrorCode::None });
             let passing = |api, response| PassingMessage {
                 from: route.from,
@@ -143,13 +144,13 @@ impl Filters {
 }
 
 fn passing_bytes<'a>(route: &Route, segment: &'a Segment) -> PassingBytes<'a> {
-    let mut bytes = PassingBytes::default();
-    bytes.from = route.from;
-    bytes.to = route.to;
-    bytes.is_response = route.direction == Direction::ToClient;
-    bytes.is_first = segment.is_first;
-    bytes.label = segment.label.as_deref();
-    bytes
+    PassingBytes {
+        from: route.from,
+        to: route.to,
+        is_response: route.direction == Direction::ToClient,
+        is_first: segment.is_first,
+        label: segment.label.as_deref(),
+    }
 }
 
 /// The severity of an outcome. If filters disagree about a message, the highest wins.

@@ -158,7 +158,7 @@ pub enum Emission {
         longest: Duration,
         begins: bool,
     },
-    /// The environment switches to this seed.
+    /// The trial forks: from now on, its environment is drawn from this seed.
     Fork(u64),
     /// The state after the oldest control request, or why it was refused.
     Reply(Result<State, String>),
@@ -202,8 +202,8 @@ pub struct DiskState {
     pub may_lose_power: bool,
     /// Whether a power loss can also undo the creation, renaming and removal of files.
     pub loses_names: bool,
-    /// Whether a power loss leaves a replaced file with either its old or its new contents, as with ext4's option of
-    /// this name.
+    /// Whether a power loss leaves a replaced file with either its old or its new contents, as with ext4's mount option
+    /// `auto_da_alloc`.
     pub auto_da_alloc: bool,
 }
 
@@ -302,7 +302,7 @@ pub(super) enum Phase {
     Storing(SimTime),
     ReadingSinks,
     CheckingInvariants,
-    /// Some programs have been asked to stop permanently. Their dependencies follow once the sinks have been read
+    /// Some programs have been asked to stop permanently. Their dependencies are stopped once the sinks have been read
     /// again.
     Stopping,
     ReadingSinksAgain,

@@ -24,8 +24,8 @@ use crate::running;
 
 /// How far ahead the idle-detection timer is set, per woken task.
 const STEP: Duration = Duration::from_micros(1);
-/// madsim adds this to a timer's deadline. It is subtracted first, so that madsim's clock does not run ahead of the
-/// world's.
+/// madsim adds this to every timer's deadline. Deadlines are set this much earlier, so that madsim's clock does not run
+/// ahead of the world's.
 const ROUNDING: Duration = Duration::from_nanos(50);
 /// Programs that are still running after this long on madsim's clock count as a busy loop. One poll of a task takes 50
 /// to 100 ns, so this is more than a million polls at one instant.
@@ -48,7 +48,7 @@ pub(super) struct Host {
 pub(super) fn block_on<F: Future>(seed: u64, main: F) -> F::Output {
     let seed = Random::new(seed, "madsim").next_u64();
     let mut runtime = Runtime::with_seed_and_config(seed, madsim::Config::default());
-    // Leave threads to the trial's guard, which refuses them with a better error message.
+    // Do not let madsim refuse threads. The trial's guard refuses them too, with a better error message.
     runtime.set_allow_system_thread(true);
     runtime.block_on(main)
 }

@@ -216,7 +216,7 @@ impl World<'_> {
         self.end_shutdown(index, false);
         self.command_process(index, ProcessCommand::Kill);
         self.forget_connections(index);
-        // A host without power does not refuse connections, but never responds.
+        // A host without power does not refuse connections, it just never responds. So its port stays open.
         self.report_listener(index, state == State::PowerOff);
         self.nodes[index].die(state, self.now);
         if let Kind::Client(position) = self.nodes[index].kind {
@@ -260,8 +260,8 @@ impl World<'_> {
             None => self.nodes[index].disk.lose_power(&mut random),
         };
         if self.real_client(index).is_some() {
-            // The checks treat this as a crash. The discarded changes follow as an arrival, so that recordings include
-            // them.
+            // For a real client, the checks treat a power loss as a crash. The gateway reports the discarded changes
+            // later, as an `Arrival`, so that recordings include them.
             if was_alive {
                 self.note(index, Environment::Killed);
             }
@@ -291,8 +291,8 @@ impl World<'_> {
     }
 
     /// Corrupts one batch in every partition's log on a node's disk, and returns whether there was any. If
-    /// `is_recoverable`, only one node may ever be damaged, because a reader of a corrupt batch also loses everything
-    /// after it.
+    /// `is_recoverable`, only one node may ever be damaged. A replica loses everything from its corrupt batch on, so
+    /// two damaged nodes could lose the same records.
     pub(super) fn damage_disk(&mut self, index: usize, is_recoverable: bool) -> bool {
         if is_recoverable && *self.faults.damaged.get_or_insert(index) != index {
             return false;
@@ -308,7 +308,8 @@ impl World<'_> {
     }
 
     /// Whether the metadata quorum can survive the loss of a node's disk, which requires a majority of voters to keep
-    /// their logs. A voter that lost its disk counts again once it has caught up, but never with `kraft.version=1`.
+    /// their logs. A voter that lost its disk counts again once it has caught up. With `kraft.version=1` it never does,
+    /// because its directory id has changed.
     pub(super) fn is_dispensable(&self, index: usize) -> bool {
         let is_voter = |index: &usize| self.roles[*index] != Roles::Broker;
         let has_lost_none = |index: &usize| match self.scenario.cluster.config.kraft_version {

@@ -6,8 +6,8 @@ use broker_core::sorted::SortedMap;
 use super::engine::World;
 
 impl World<'_> {
-    /// Replaces the running total of all writes with the bytes that are still held. This scans every disk, so it only
-    /// runs once that total exceeds the limit.
+    /// Replaces the memory estimate, a running total of all writes, with the bytes that are still held. This scans
+    /// every disk, so it only runs once the estimate exceeds the limit.
     #[cold]
     pub(super) fn recount_memory(&mut self) -> u64 {
         if let Some(history) = self.observer.memory() {
@@ -16,7 +16,7 @@ impl World<'_> {
         self.memory
     }
 
-    /// Replicas share the bytes of their batches, so only the largest replica of each partition counts.
+    /// The memory that all files take. Replicas share their batches, so only each partition's largest replica counts.
     fn log_bytes(&self) -> u64 {
         let mut largest = SortedMap::new();
         let mut other_files = 0;

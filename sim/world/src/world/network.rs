@@ -248,7 +248,7 @@ impl ConnectionState {
         }
         let timeout = timeout.filter(|_| has_timed_out(response))?;
         let waited = Duration::from_nanos(now - since);
-        // A fast clock can shorten a timeout, but not to less than half.
+        // A fast clock can shorten a timeout, so only a wait of less than half of it counts as too early.
         (waited < timeout / 2).then_some(ResponseAnomaly::TimedOutEarly(api, waited, timeout))
     }
 }

@@ -20,7 +20,8 @@ pub(super) struct Faults {
     /// The only node whose disk recoverable faults may damage.
     pub(super) damaged: Option<usize>,
     pub(super) healed: bool,
-    /// The latest instant at which a reply triggered a fault without a delay.
+    /// The latest instant at which a reply triggered a fault without a delay. Real programs must not run at that
+    /// instant until the fault has begun.
     pub(super) due_at: Option<u64>,
 }
 

@@ -42,7 +42,8 @@ impl Probes {
     }
 }
 
-/// Checks only the batch's first record, because a producer probes only after all its other sends have completed.
+/// Whether a batch holds probe records. Checking its first record is enough, because a producer probes only after all
+/// its other sends have completed.
 fn has_probe(batch: &RecordBatch) -> bool {
     let Ok(plain) = batch.decompressed(CODECS) else {
         return false;

@@ -132,8 +132,8 @@ impl World<'_> {
                 self.mute(index, payload);
                 None
             }
-            // Drop the event unless the disk really has synced the vote. The checks then see a vote that was cast
-            // before it was durable.
+            // Drop the event unless the disk really has synced the vote. Without the event, the checks see that the
+            // vote was cast before it was durable.
             Event::VoteStored(_) if self.nodes[index].durable_votes == 0 => return,
             Event::VoteStored(_) => {
                 self.nodes[index].durable_votes -= 1;

@@ -22,7 +22,7 @@ pub(super) fn uptime(seed: u64, node: NodeId) -> Duration {
 
 impl World<'_> {
     /// Randomizes the phase of each client's periodic metadata refresh. The refresh only matters after a change that no
-    /// error announces, such as new partitions, so this is only called then, and other trials pay nothing for it.
+    /// error announces, such as new partitions. So this is only called for such a change, and other trials pay nothing.
     pub(super) fn phase_metadata_refreshes(&mut self) {
         for endpoint in 0..self.shared.clients.len() {
             let client = &mut self.shared.clients[endpoint];
@@ -43,7 +43,8 @@ impl World<'_> {
         match (event, self.nodes[index].kind) {
             (Event::OffsetCommitted(event), _) => self.committed(&event.group, event.partition),
             (Event::TxnOffsetApplied(event), _) => self.committed(&event.group, event.partition),
-            // Readers that never commit have a position only while their process lives.
+            // For readers that never commit, the first reset counts as a position, although it lasts only while their
+            // process lives.
             (Event::PositionReset(event), Kind::Client(endpoint)) => {
                 if let Some(topic) = self.cluster.name(event.partition.topic) {
                     let partition = (topic.clone(), event.partition.partition);

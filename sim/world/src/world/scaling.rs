@@ -112,8 +112,8 @@ impl World<'_> {
             let mut partitions = id.flat_map(|id| self.cluster.partitions_of(id));
             partitions.any(|partition| self.watch.offsets(&workers.group, partition).committed.is_some())
         };
-        // Without a `topic`, KEDA requests the topics that have commits. If there are none, it gets all topics, which
-        // the group's own topics approximate here.
+        // Without a `topic`, KEDA reads the topics that the group has commits for. If there are none, it reads all
+        // topics of the cluster, which is approximated here by the group's own topics.
         let needs_commit = spec.topic.is_none() && workers.scaled_topics().any(|topic| has_commit(&topic));
         let topics = workers.scaled_topics();
         Some(topics.filter(|topic| !needs_commit || has_commit(topic)).collect())

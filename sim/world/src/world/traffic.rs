@@ -350,8 +350,8 @@ impl World<'_> {
         }
     }
 
-    /// A socket accepts requests until the sender learns that the connection is broken, so with `acks=0` their records
-    /// are lost. The model of the Java client waits instead.
+    /// Lets a broken connection's socket accept an `acks=0` request, as it does until the sender learns of the break.
+    /// The request's records are lost. The model of the Java client is exempt: its request waits instead.
     #[cold]
     fn write_to_broken_socket(&mut self, message: &Message) {
         let Route { connection, from, .. } = message.route;

@@ -68,7 +68,7 @@ impl Watch {
                 if let Some(probes) = &mut self.probes {
                     probes.appended(payload.partition, &payload.batch);
                 }
-                // A leader that has lost its log appends below the old log start offset.
+                // A leader that has lost its log appends below the old log start offset, so lower the stored one.
                 if let Some(start) = self.log_starts.get_mut(&payload.partition) {
                     *start = payload.batch.base_offset().min(*start);
                 }

@@ -25,7 +25,8 @@ const LATENCY: Duration = Duration::from_millis(1);
 pub struct Jvm {
     process: Child,
     output: Receiver<String>,
-    /// The number of the current application. An earlier one may still print while it closes.
+    /// The number of the current situation's client, which prefixes its lines. An earlier client may still print while
+    /// it closes.
     application: u64,
 }
 

@@ -38,7 +38,7 @@ pub struct Situation {
     pub known: Option<KnownDifference>,
     /// The cluster's `transaction.version`.
     pub version: u16,
-    /// Whether `--short` runs this situation. Only the first situation of an entry can qualify.
+    /// Whether `--short` runs this situation. Of the situations that one [`Entry`] yields, only the first can qualify.
     pub is_short: bool,
 }
 
@@ -47,7 +47,7 @@ pub struct Situation {
 #[serde(deny_unknown_fields)]
 pub struct KnownDifference {
     pub row: String,
-    /// The lanes that may differ. All other lanes must match.
+    /// The transcript lanes (such as the group or a partition) that may differ. All other lanes must match.
     pub lanes: Vec<String>,
 }
 

@@ -140,8 +140,7 @@ pub struct Cluster {
     /// Keeps this run's names distinct from those of earlier runs.
     nonce: u64,
     prefixes: AtomicU64,
-    /// The last marker value that [`Cluster::await_metadata`] began to write. It uses the connections in the next
-    /// field.
+    /// The last marker value that [`Cluster::await_metadata`] began to write, over `marker_connections`.
     marker: AtomicU64,
     marker_connections: Mutex<Vec<Connection>>,
     /// Held by the sequence that has changed the configs of brokers.

@@ -114,7 +114,8 @@ fn main() -> ExitCode {
         seeds.extend((Sequence::FIRST_SHARE_SEED + arguments.first..).take(arguments.share_sequences));
     }
     seeds.retain(|seed| Sequence::new(*seed).applies_to(&pair.versions));
-    // In Kafka 3.9, the deletion of a topic affects the groups of other sequences.
+    // Run the sequences with groups separately: in Kafka 3.9, deleting any topic drops all empty groups without
+    // offsets.
     let (with_groups, others): (Vec<u64>, Vec<u64>) = seeds
         .iter()
         .partition(|seed| Sequence::new(**seed).has_classic_members());

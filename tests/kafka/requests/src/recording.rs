@@ -36,7 +36,7 @@ impl Observed {
 }
 
 pub(crate) fn digest(exchange: &Exchange) -> u32 {
-    // The order of keys in `serde_json` depends on its features.
+    // Sort the keys, because their order in `serde_json` depends on its cargo features.
     let mut request = exchange.request.clone();
     request.sort_all_objects();
     crc32c::crc32c(format!("{} {} {request}", exchange.api, exchange.version).as_bytes())

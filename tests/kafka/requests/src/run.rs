@@ -135,7 +135,7 @@ pub(crate) struct Run<'a> {
     pub transactional: [TransactionalProducer; 2],
     /// The broker, id and next epoch of each fetch session that was opened.
     pub sessions: Vec<(i32, i32, i32)>,
-    /// A topic was deleted while a session was open.
+    /// A topic was deleted while a fetch session was open.
     pub has_stale_session: bool,
     pub has_deleted_records: bool,
     pub classic: Vec<Member>,

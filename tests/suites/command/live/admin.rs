@@ -83,7 +83,7 @@ fn the_checks_follow_a_changed_config(dir: &TestDir) {
     eventually("the controller accepts it", || {
         (set(&mut client, "min.insync.replicas", "2") == 0).then_some(())
     });
-    // Under the old config, this commit would violate rule R6.
+    // With the old `min.insync.replicas`, committing this record would violate rule R6.
     eventually("the leader accepts", || {
         client.produce("orders", -1, &batch(&["b"])).ok()
     });

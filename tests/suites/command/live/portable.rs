@@ -194,7 +194,7 @@ fn a_cache_of_the_first_run_is_named_and_tolerated(dir: &TestDir) {
         .prints("a first run changed .tool-cache")
         .prints("--seed 0 --exec");
     dir.real("replay out/job/0 --exec").ended(1).prints(SAME);
-    // Here the later runs also agree with each other, but they pass, so tolerating the change would hide the failure.
+    // Here too the first run changes a file, but the later runs pass, so tolerating the change would hide the failure.
     job(dir, "[ -d marker ] || { mkdir marker; exit 1; }");
     exec().ended(3).prints("changed between the runs: marker");
 }

@@ -74,7 +74,7 @@ fn a_service_that_fetches_and_stores_nothing_is_stalled(dir: &TestDir) {
         .ended(1)
         .prints("stalled-consumer")
         .prints("neither rows nor a commit");
-    // A sink may be flushed only once a minute.
+    // With only 30 s to settle, the trial is inconclusive, because a service may flush its sink only once a minute.
     run("'30s'").ended(2);
 }
 

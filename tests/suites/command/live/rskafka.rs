@@ -31,7 +31,8 @@ fn rskafka_keeps_its_records_across_a_leader_kill(dir: &TestDir) {
         .enable_all()
         .build()
         .unwrap();
-    // Use a real timestamp, which a cluster with a simulated date would reject.
+    // Use a real timestamp, to show that the cluster has the real date. With a simulated date, it would reject the
+    // records.
     let written = std::fs::metadata(dir.0.join("cluster.toml"))
         .unwrap()
         .modified()

@@ -151,7 +151,7 @@ fn outputs_keep_their_order_but_may_be_replayed(dir: &TestDir) {
         .prints("output-order")
         .prints("the output for offset 4 of orders/0");
     run("swaps-and-replays", "partition").ended(0);
-    // The records have no keys.
+    // The records have no keys, so swapping them breaks no order by key.
     run("swaps", "key").ended(0);
 }
 

@@ -184,7 +184,7 @@ fn a_fetch_gets_what_was_released_by_the_end_of_its_wait() {
     let id = queue.cluster.send_over(2, queue.leader, request);
     assert!(queue.cluster.wait(id, SECOND / 10).is_none());
     assert_eq!(queue.acknowledge(1, 0, &[Release]), []);
-    // A release alone wakes no fetch.
+    // Releasing a record does not wake the waiting fetch, which gets the record only when its wait times out.
     assert_eq!(acquired(queue.cluster.wait(id, SECOND * 4 / 10).unwrap()), [(0, 0, 2)]);
 }
 

@@ -20,7 +20,7 @@ fn heartbeats_are_judged_by_membership_and_epoch() {
         (" ", 0, subscribed, Err(E::InvalidRequest)),
         ("b", 3, None, Err(E::UnknownMemberId)),
         ("b", -1, None, Err(E::UnknownMemberId)),
-        // The last target assignment is less than a second old.
+        // `b` gets no partitions yet: a target assignment that is less than a second old is not recomputed.
         ("b", 0, subscribed, Ok((3, Some(0)))),
         ("c", 0, subscribed, Err(E::GroupMaxSizeReached)),
     ] {

@@ -267,8 +267,8 @@ fn a_member_that_waits_for_its_assignment_may_commit_in_a_transaction() {
     assert_eq!(producer.group_request(transactional).errors(), []);
 }
 
-/// The first commit's verification request is lost. Later commits queue behind it, and each replaces the one queued
-/// before.
+/// The first commit's verification request is lost. Only one more can wait behind it, so each later commit displaces
+/// the one that was waiting.
 #[test]
 fn one_verification_per_id_waits_for_a_coordinator() {
     let mut producer = Producer::new();

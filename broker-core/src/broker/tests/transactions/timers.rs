@@ -5,7 +5,7 @@ use crate::protocol::ApiKey;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(7);
 
-/// A producer whose coordinator scans ten times a second.
+/// A producer whose coordinator scans for expired transactions and ids ten times a second.
 fn producer() -> Producer {
     let config = BrokerConfig {
         request_timeout_ms: REQUEST_TIMEOUT.as_millis() as u64,

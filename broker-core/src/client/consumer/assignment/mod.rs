@@ -263,7 +263,6 @@ impl Assignment {
 
     // ---- buffered records
 
-    /// Pauses or resumes a partition.
     pub fn set_paused(&mut self, id: TopicPartition, is_paused: bool) {
         let Some(index) = self.index(id) else { return };
         let partition = &mut self.partitions[index];

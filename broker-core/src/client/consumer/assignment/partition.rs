@@ -180,7 +180,7 @@ impl Assigned {
         self.before_poll.is_some()
     }
 
-    /// `position` without the markers and aborted records that were passed since the application's last record.
+    /// Moves `position` back to just after the last delivered record, before any skipped markers and aborted records.
     pub fn back_to_last_record(&self, position: Position) -> Position {
         self.after_record
             .filter(|last| last.offset < position.offset)

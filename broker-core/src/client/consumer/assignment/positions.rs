@@ -22,7 +22,7 @@ pub(in super::super) enum Change {
 pub(in super::super) enum Outcome {
     /// The response was applied.
     Done(Option<Change>),
-    /// A retriable error, which clears once the leader is known or ready.
+    /// A retriable error, which should go away once the leader is known or ready.
     Failed,
     /// The response omits the partition, or has an error that says nothing about its leader.
     Retry,

@@ -31,8 +31,8 @@ pub(super) enum Fetched {
 
 impl Fetcher {
     /// Brings a partition's entry in its fetch session up to date. A session cannot change while its fetch is in
-    /// flight. Returns when to check the partition again, if it is backing off. `is_unknown` means that the metadata is
-    /// older than the partition.
+    /// flight. Returns when to check the partition again, if it is backing off. `is_unknown` means that the metadata
+    /// does not have the partition, or its latest leader epoch, yet.
     pub fn update(
         &mut self,
         assigned: &mut Assignment,
@@ -43,7 +43,8 @@ impl Fetcher {
     ) -> Option<Instant> {
         let partition = assigned.at(index);
         if partition.is_readable() {
-            // Nothing is fetched from this broker until the records are taken, which unsettles the partition again.
+            // Nothing is fetched from this broker until the buffered records are taken, which marks the partition for
+            // another update.
             let source = partition.source().map(|(node, _)| node);
             let is_from_source = partition.fetched_from().is_none_or(|from| Some(from) == source);
             if is_from_source || self.stop(assigned, index) {
@@ -54,7 +55,8 @@ impl Fetcher {
         let is_fetched = partition.stage() == Stage::Fetch && partition.wants_request();
         let Some((node, epoch)) = partition.source().filter(|_| is_fetched) else {
             let is_settled = self.stop(assigned, index);
-            // Stay unsettled while waiting for the committed offset or for metadata, so that these are requested.
+            // Keep the partition on the list of those that need work, so that its committed offset or metadata is
+            // requested.
             let waits = assigned.at(index).stage() == Stage::Committed || is_unknown;
             if is_settled && !waits {
                 assigned.settle(index);
@@ -126,7 +128,7 @@ impl Fetcher {
         let session = self.sources.entry(from).or_default().ended();
         let Reply::Response(Response::Fetch(response)) = reply else {
             session.on_lost();
-            // The reconnect backoff is enough.
+            // The partitions need no backoff of their own, since the reconnect backoff already delays the next fetch.
             return Fetched::Failed(Vec::new());
         };
         if session.on_response(&response) {

@@ -42,13 +42,13 @@ pub(super) struct Membership {
     handover: Handover,
     /// Whether there is a new assignment that the application has not been notified of.
     has_new_target: bool,
-    /// Whether the target or the owned partitions have changed, so that they may differ.
+    /// Whether the target or the owned partitions have changed since the two were last compared.
     is_dirty: bool,
-    /// A group leader runs the assignor only once `Metadata::responses` reaches this count.
+    /// A group leader runs the assignor only once `Metadata::responses` reaches this count, so its metadata is fresh.
     assigns_after: u64,
     /// When to check next for added partitions, in libraries that do so on a timer.
     watches_at: Instant,
-    /// The `Metadata::responses` count that a pending partition check waits for.
+    /// The pending check for added partitions runs once `Metadata::responses` reaches this count.
     watches_after: Option<u64>,
     /// The time by which the application must poll again.
     poll_deadline: Instant,

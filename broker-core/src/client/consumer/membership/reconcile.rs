@@ -51,7 +51,7 @@ impl Membership {
             self.is_dirty = false;
             return false;
         }
-        // A classic member commits only before it joins, not here, so records read since then are read again.
+        // A classic member auto-commits only before it joins, not here, so the next owner rereads what was read since.
         let is_classic = matches!(self.protocol, Protocol::Classic(_));
         if (is_classic || step.config.enable_auto_commit) && !step.claim_poll() {
             return true;
@@ -70,8 +70,8 @@ impl Membership {
         true
     }
 
-    /// The target partitions that are resolved by name and id but not owned yet, and whether the whole target is
-    /// resolved.
+    /// The target partitions not owned yet whose topics the metadata has, and whether it has all of the target's
+    /// topics.
     fn missing(&self, step: &mut Step<'_>) -> (Vec<NamedPartition>, bool) {
         let (mut missing, mut is_resolved) = (Vec::new(), true);
         let mut resolve = |name: Option<&TopicName>, index: PartitionIndex| match name

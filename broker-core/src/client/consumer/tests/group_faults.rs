@@ -227,8 +227,8 @@ impl World {
         self.check();
     }
 
-    /// As in Kafka, a KIP-848 member retries the auto-commit before a reconciliation between two polls, with its
-    /// current positions. Those cover the records that its application is processing at that moment.
+    /// As in Kafka, a KIP-848 member retries its pre-revocation auto-commit between polls, with its current positions.
+    /// So this one commit may include records that the application is still processing.
     fn excuse_retried_commit(&mut self, at: usize) {
         use ConsumerNotice::{CommitCompleted, CommitSent};
 

@@ -22,7 +22,7 @@ fn a_classic_member_skips_what_is_below_its_old_position() {
     assert_eq!(bench.take(), ["5@0", "6@0"]);
 }
 
-/// The member has no partition of the old topic, so no fetch error tells it that this id is the stale one.
+/// The metadata goes back to the old topic's id, and no fetch error reveals that, as the member has no partition of it.
 #[test]
 fn a_member_that_learns_the_old_id_last_still_gets_its_assignment() {
     let mut bench = Bench::with(member_config(GroupProtocol::Consumer), 1);

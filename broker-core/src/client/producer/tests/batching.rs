@@ -164,7 +164,7 @@ fn the_buffer_is_bounded_and_freed() {
     };
     assert_eq!(refused, SendRefused::BufferFull);
     assert!(taken * 17 + 61 > 1000 - 100 && taken * 17 + 61 <= 1000, "{taken}");
-    // Buffered records stop lingering (`exhausted` in Kafka's accumulator).
+    // With the buffer full, the buffered records stop lingering (`exhausted` in Kafka's accumulator).
     bench.pass(ms(0));
     let sent = bench.request();
     assert_eq!(sent.values().len(), taken);

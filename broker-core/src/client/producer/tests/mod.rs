@@ -149,7 +149,6 @@ impl Bench {
         self.producer.send(self.now(), &record(value)).unwrap()
     }
 
-    /// Connects to a broker.
     pub fn connect(&mut self, peer: u32) {
         let now = self.now;
         let producer = &mut self.producer;

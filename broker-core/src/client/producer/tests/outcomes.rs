@@ -221,7 +221,7 @@ fn every_error_code_as_an_answer() {
                     assert_eq!(again.len(), 1, "{case}: sent again");
                     assert_eq!(again[0].values(), [b"a"], "{case}");
                     assert_eq!(again[0].sequences()[0].0, retry_sequence(idempotent, outcome), "{case}");
-                    // A definite error later does not undo what this attempt may have done.
+                    // The retry's error rules out an append, but the first attempt may still have been appended.
                     bench.reply(&again[0], ErrorCode::InvalidRecord, None);
                     assert_eq!(bench.results(), [Err((ErrorCode::InvalidRecord, !excludes))], "{case}");
                 }

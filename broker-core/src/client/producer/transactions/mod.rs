@@ -79,7 +79,7 @@ impl Transactions {
     }
 }
 
-/// The calls of a transactional producer. Where Java's block, these return once the work has begun, and the result
+/// The calls of a transactional producer. Java's calls block, but these return once the work has begun, and the result
 /// comes from [`Producer::next_transaction_result`] within `max.block.ms`. Drain
 /// [`Machine::poll`](crate::machine::Machine::poll) after each call.
 impl Producer {

@@ -131,8 +131,8 @@ fn error_of(
         (kind @ TxnRequest::AddPartitions(_), Response::AddPartitionsToTxn(body)) => {
             let partitions = body.transactions.iter().flat_map(|(_, partitions)| partitions);
             let errors = partitions.map(|(_, error)| *error).filter(|error| !error.is_ok());
-            // Prefer an error that does more than abort, since the other partitions of a failed request have
-            // OPERATION_NOT_ATTEMPTED.
+            // Prefer an error whose reaction is not `Abort`: when one partition fails, the others get
+            // OPERATION_NOT_ATTEMPTED, which would hide the real error.
             let decisive = errors.min_by_key(|error| reaction(kind, *error) == Reaction::Abort);
             decisive.unwrap_or(ErrorCode::None)
         }

@@ -43,7 +43,7 @@ pub(super) enum TxnRequest {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum InitReason {
-    /// `init_transactions`.
+    /// The application called `init_transactions`.
     First,
     /// After the abort of a transaction in which a send failed.
     EpochBump,

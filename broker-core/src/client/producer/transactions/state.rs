@@ -74,7 +74,6 @@ pub(super) enum State {
 }
 
 impl State {
-    /// Whether the producer may go from this state to `next`.
     pub fn can_transition_to(self, next: State) -> bool {
         use State as S;
         matches!(

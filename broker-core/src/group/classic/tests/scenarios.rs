@@ -367,8 +367,8 @@ fn a_static_member_causes_a_rebalance_only_with_another_assignor() {
     }
 }
 
-/// The new id of a static member is in the log; with the quirk it is not, and the next coordinator knows only the old
-/// one (KAFKA-10284).
+/// A restarted static member's new id is written to the log. With the quirk it is not, so the next coordinator knows
+/// only the old id (KAFKA-10284).
 #[test]
 fn a_static_member_after_a_failover() {
     for (in_memory, expected) in [(false, ErrorCode::None), (true, ErrorCode::UnknownMemberId)] {

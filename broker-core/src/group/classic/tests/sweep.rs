@@ -181,7 +181,7 @@ impl Fleet {
         process.owned.clear();
         match error {
             ErrorCode::UnknownMemberId => *process = Process::default(),
-            // A failover has lost the new id of a static member. It is restarted.
+            // A failover has lost the new id of a static member, which is therefore fenced. Restart its process.
             ErrorCode::FencedInstanceId if !process.is_stored => *process = Process::default(),
             ErrorCode::RebalanceInProgress | ErrorCode::IllegalGeneration | ErrorCode::NotCoordinator => {}
             other => panic!("{other:?} to a member"),

@@ -52,7 +52,7 @@ fn a_newcomer_waits_until_partitions_are_released() {
     assert_eq!(
         driver.bench.take_events(),
         [
-            // The waiting member's previous epoch has become 2.
+            // `b` is still waiting. It gets this event only because its previous epoch has become 2.
             "member at 2 has [] and gives []",
             "member at 2 has [AAAAAAAAAAAAAAAAAAAAZA-0, AAAAAAAAAAAAAAAAAAAAZA-1] and gives []",
             "member at 2 has [AAAAAAAAAAAAAAAAAAAAZA-2, AAAAAAAAAAAAAAAAAAAAZA-3] and gives []",

@@ -63,7 +63,7 @@ impl Model {
         while !self.writes.is_empty() {
             self.end_write();
         }
-        // Each round uses up at least one delivery.
+        // Each round uses up at least one delivery attempt of some record, so this many rounds finish all records.
         for _ in 0..=self.records.len() * usize::from(self.bench.policy.delivery_limit) {
             self.fetch("a")?;
             self.pass(30);

@@ -173,7 +173,7 @@ fn flexible(version: i16) -> Writer {
     Writer::flexible().int16(version)
 }
 
-/// The schema has a tagged field for the topic id, which Kafka 4.1 leaves out.
+/// Encodes the value of an offset commit. Like Kafka 4.1, omits the schema's tagged field for the topic id.
 fn offset_commit(cx: Context<'_>, committed: OffsetAndMetadata, at: Timestamp) -> Writer {
     let fields = |value: Writer| {
         value

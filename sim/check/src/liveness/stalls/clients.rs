@@ -33,7 +33,7 @@ pub(crate) struct ClientStalls {
 enum Expected {
     Ack(NodeId, usize),
     /// The consumer, the partition, its next offset, the end of its skipped aborted records, and whether failing
-    /// auto-commits are delaying a join. The deadline restarts when those end.
+    /// auto-commits are delaying a join. The deadline restarts whenever one of these changes.
     Records(NodeId, usize, Option<Offset>, Option<Offset>, bool),
     EndTxn(NodeId, SimTime),
 }
@@ -129,7 +129,7 @@ impl Rule for ClientStalls {
             for (node, oldest) in model.sends.oldest_of_each() {
                 scan.producer(node, oldest);
             }
-            // A user's program need not abort a transaction whose commit has failed.
+            // Skip user programs: one may leave a transaction open after a failed commit, which looks like a stall.
             if model.limits.has_quotas && !model.contract.has_user_programs {
                 model
                     .transactions
@@ -295,7 +295,7 @@ impl Scan<'_, '_, Expected> {
 }
 
 /// Whether a worker's last transaction had a failed send. The worker then seeks back to offsets that it has already
-/// received. L8 reports it if that keeps happening.
+/// received, which is not a stall. If it never gets past them, the L8 check reports that.
 fn has_just_aborted(model: &Model, consumer: NodeId) -> bool {
     let workers = &model.groups.workers;
     if workers

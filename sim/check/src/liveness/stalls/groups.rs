@@ -17,8 +17,8 @@ pub(crate) struct GroupStalls(Obligations<Expected>);
 /// A step that a coordinator is expected to take. The first field is the index of the group.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Expected {
-    /// Includes the member count, because the group may wait for each dead member in turn, and the coordinator's term,
-    /// because a new coordinator restarts every session timeout.
+    /// A rebalance. The member count and the coordinator's term are included so that a change of either restarts the
+    /// deadline: the group may wait for each dead member in turn, and a new coordinator restarts every session timeout.
     Rebalance(usize, GroupEpoch, Option<usize>, u32),
     Removal(usize, MemberId, SimTime),
 }

@@ -1,8 +1,9 @@
 //! Checks progress while the trial runs, including during faults.
 //!
 //! At each tick, these rules list everything that could make progress but has not, each with the backoffs and timers
-//! that may explain the wait. Anything that stays on the list for longer than those is stalled. A node is not listed if
-//! it is waiting for a slow or dead peer, which its timeouts handle, or if its own links, disk or clock are faulty.
+//! that may explain the wait. Anything that stays on the list for longer than those delays is stalled. A node is not
+//! listed if it is waiting for a slow or dead peer, which its timeouts handle, or if its own links, disk or clock are
+//! faulty.
 
 pub(crate) mod clients;
 pub(crate) mod groups;

@@ -212,7 +212,8 @@ impl Calls {
         match (exchange.step, self.latest.get(&link.number).copied()) {
             (ExchangeStep::Refused, _) => _ = self.push(at, link, Operation::Connect, Ending::Refused),
             (ExchangeStep::Requested, previous) => {
-                // A pipelining client sends its next request without waiting for the previous response.
+                // If the previous call is still open, the client is pipelining, so treat that call as not awaiting a
+                // response.
                 if let Some(previous) = previous {
                     self.list[previous].end(at, Ending::OneWay);
                     // A Redis client sends a script only after EVALSHA has failed to find it, so that error is not a
@@ -279,7 +280,7 @@ impl Calls {
     }
 }
 
-/// Ignores MEMBER_ID_REQUIRED, which every first JoinGroup gets.
+/// The first error in a response, ignoring MEMBER_ID_REQUIRED, which every first JoinGroup gets.
 pub(crate) fn first_error(response: &Response) -> Option<ErrorCode> {
     let mut errors = response.errors().into_iter();
     errors.find(|error| *error != ErrorCode::MemberIdRequired)

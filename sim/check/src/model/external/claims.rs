@@ -183,7 +183,8 @@ impl Claim {
         partition.is_some_and(|partition| pipelines.any(|pipeline| pipeline.reads(model, partition)))
     }
 
-    /// The highest offset that the group has committed. A client does not repeat a commit that the cluster has lost.
+    /// The highest offset that the group has committed, even if the cluster lost it: a client would not commit it
+    /// again.
     pub(crate) fn committed(&self, model: &Model) -> Option<Offset> {
         model
             .external

@@ -56,7 +56,8 @@ impl Disks {
             Environment::FaultEnded(_) => self.writers.values_mut().for_each(|writer| writer.refusals = None),
             Environment::Disk(event) => match &**event {
                 DiskEvent::Changed(change) => self.writers.entry(node).or_default().changed(at.time, change),
-                // Some stores commit by truncating a journal, and then sync it.
+                // A synced change is complete, not an interrupted rewrite: some stores commit by truncating and syncing
+                // a journal.
                 DiskEvent::Synced { .. } => self.writers.entry(node).or_default().last_change = None,
                 DiskEvent::Refused { change, is_full } => {
                     let event = if *is_full { "got ENOSPC" } else { "got EIO" };

@@ -142,7 +142,8 @@ impl Members {
                     body.assignment.clone().or_else(kept),
                 )
             }
-            // The member is still in the group: its removal was never committed, or came from a deposed coordinator.
+            // A successful heartbeat shows that the member's traced removal was never committed, or came from a deposed
+            // coordinator.
             (Request::Heartbeat(heartbeat), Response::Heartbeat(body)) if body.error.is_ok() => {
                 let kept = self.removed_before(sent, &heartbeat.group, &heartbeat.member);
                 (&heartbeat.group, &heartbeat.member, kept)

@@ -179,7 +179,8 @@ impl PipelineState {
         self.spec.dead_letters.iter().any(|dead| dead == topic)
     }
 
-    /// The ids of a record, or `None` if the pipeline ignores it. Only a search finds more than one.
+    /// The ids of a record, or `None` if the pipeline ignores it. There can be several only if its text is searched for
+    /// ids.
     fn ids_in(&mut self, matcher: &Matcher, topic: &str, record: &Record) -> Option<Vec<Id>> {
         let spec = &self.spec;
         let as_input = || matcher.ids(self.origin, &spec.matches, record);
@@ -284,7 +285,8 @@ impl PipelineState {
         for (id, records) in self.by_id.iter_mut().filter(|(_, records)| records.has_input()) {
             shortfall.is_empty &= !rows.contains_key(id);
             let numbers = rows.get(id).map_or(&[][..], Vec::as_slice);
-            // A duplicate row may be removed, and a later input may legitimately delete the row.
+            // Rows may legitimately disappear if they were duplicates, or if a later input with the same id deleted
+            // them.
             let owed = if merges { 1 } else { records.inputs.len().max(1) };
             if numbers.len() < records.rows.len().min(owed)
                 && records.inputs.iter().skip(1).all(|input| input.at < since)
@@ -302,8 +304,8 @@ impl PipelineState {
         }
     }
 
-    /// For each of the source rows `numbers`, which share an id, whether it needs an output. A command may list a
-    /// retried request twice although it was stored once, whereas a load never retries.
+    /// For each of the source rows `numbers`, which share an id, whether it needs an output. A source command may list
+    /// a retried request twice, so only its first row does. A `[[requests]]` load never retries, so each row can count.
     pub fn owed_rows(&self, numbers: &[usize]) -> impl Iterator<Item = bool> {
         let owes_each = !self.requests.is_empty() && !self.merges();
         let mut is_first = true;

@@ -144,7 +144,8 @@ impl Model {
             (Request::OffsetFetch(requested), Response::OffsetFetch(body)) => {
                 for (partition, stored) in &body.partitions {
                     let Some(offset) = stored.as_ref().map(|stored| stored.offset) else {
-                        // The group's last commit may have been lost in a coordinator failure.
+                        // The coordinator has no offset, so forget the group's last commit, which a failure may have
+                        // lost.
                         reads.committed.remove(&(requested.group.clone(), *partition));
                         continue;
                     };

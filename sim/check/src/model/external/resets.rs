@@ -192,7 +192,7 @@ impl Model {
     /// The time from which the service must process a partition's new records: its first fetch there, or the
     /// partition's creation if it was added to a topic that the service was already reading.
     pub fn subscribed_since(&self, groups: &SortedSet<&GroupId>, partition: &Partition) -> Option<SimTime> {
-        // A fetch does not name its group, and each group has its own start.
+        // With several groups the time is unknown: each has its own start, and a fetch does not name its group.
         if groups.len() > 1 {
             return None;
         }

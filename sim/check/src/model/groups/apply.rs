@@ -115,7 +115,8 @@ impl Model {
         }
     }
 
-    /// A committed offset expired or was deleted, so the group may start over.
+    /// Handles a committed offset that expired or was deleted, after which the group may read the partition again from
+    /// 0.
     pub(crate) fn offset_removed(&mut self, ctx: &Context<'_>, group: &GroupId, partition: TopicPartition) {
         let index = self.groups.index(group);
         self.groups.list[index].offsets.removals.insert(partition, ctx.at);
@@ -127,7 +128,7 @@ impl Model {
         );
     }
 
-    /// Before an operator's reset, fixes the starting point of workers that have not read the partition yet. They must
+    /// Before an operator's reset, sets the starting point of workers that have not read the partition yet. They must
     /// process all of its records, unless they would start at its end.
     #[cold]
     pub(super) fn start_before_reset(&mut self, index: usize, partition: TopicPartition) {
@@ -232,7 +233,8 @@ impl Model {
             };
             return self.store_offset(index, payload.partition, commit);
         }
-        // A member keeps a recreated partition by name, even in a generation that has no assignment yet.
+        // A member tracks partitions by topic name, so it keeps one of a recreated topic even before any new
+        // assignment.
         let is_kept = |id: &TopicPartition| {
             self.find(*id)
                 .is_some_and(|partition| partition.is_damaged(Harm::KeptByName.ongoing().node(ctx.node)))

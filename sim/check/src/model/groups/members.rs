@@ -195,7 +195,8 @@ impl Members {
         use GroupState as S;
         let (state, epoch) = (event.state, event.epoch);
         self.received.0 = match state {
-            // The next member may use the other protocol and start a new group.
+            // Reset the known epoch: the next member may use the other protocol and start a new group, whose epochs
+            // start over.
             S::Empty | S::Dead => GroupEpoch::NONE,
             _ if epoch < self.epoch_floor() => epoch,
             _ => self.received.0,
@@ -231,7 +232,8 @@ impl Members {
         }
         self.is_classic = match (self.last_state, state) {
             (_, S::PreparingRebalance | S::CompletingRebalance) => true,
-            // A classic group never becomes stable without a join phase.
+            // Going straight from empty to stable means the consumer protocol, since a classic group needs a join
+            // phase.
             (_, S::Assigning | S::Reconciling) | (Some(S::Empty | S::Dead), S::Stable) => false,
             _ => self.is_classic,
         };

@@ -212,7 +212,8 @@ impl Group {
         self.offsets.of(partition).max_by_key(|commit| commit.epoch)?.offset
     }
 
-    /// When this commit was first made, if it carries an offset over from a deleted topic of the same name.
+    /// If this commit carries an offset over from a deleted topic of the same name, when that offset was first
+    /// committed.
     pub fn inherited(&self, model: &Model, event: &OffsetCommitted) -> Option<At> {
         if event.member.is_some() {
             return None;

@@ -56,8 +56,8 @@ pub struct OperatorReset {
 
 /// The commits of one partition.
 ///
-/// A consumer also commits its idle partitions. The data that such a commit touches is stored inline, here and in
-/// [`Requests`], so that the partitions of one request are adjacent in memory.
+/// A consumer also commits its idle partitions, so each request touches many of these. The fields that it touches are
+/// stored inline, here and in [`Requests`], so that the partitions of one request are adjacent in memory.
 #[derive(Default)]
 struct Commits {
     older: Vec<OffsetCommit>,
@@ -170,7 +170,8 @@ impl OffsetCommit {
         replica.is_some_and(|replica| self.is_among(replica.replica_log.batches()))
     }
 
-    /// Whether this commit is below the high watermark of the offsets topic, or was before data loss.
+    /// Whether this commit is below the high watermark of the offsets topic, or was below it until that topic lost
+    /// data.
     pub fn is_replicated(&self, model: &Model) -> bool {
         let log = self.stored_at.map(|(log, _)| &model.partitions[log as usize]);
         log.is_some_and(|log| {

@@ -81,7 +81,8 @@ impl Groups {
                 session.has_left = Some(session.has_left == Some(true) || heartbeat.member_epoch < GroupEpoch::ZERO);
                 session.rebalance_timeout = heartbeat.rebalance_timeout.unwrap_or(session.rebalance_timeout);
                 if let Some(topics) = &heartbeat.subscribed_topics {
-                    // After a change it is unknown which subscription an assignment was computed from.
+                    // Forget the topics once they change, since it is then unknown which subscription an assignment was
+                    // based on.
                     session.has_resubscribed |= session.topics.as_ref().is_some_and(|before| before != topics);
                     session.topics = (!topics.is_empty() && !session.has_resubscribed).then(|| topics.clone());
                 }

@@ -87,7 +87,7 @@ impl Utilization {
         if period.started <= 5 || worker.busy_fraction(now) < BUSY {
             return None;
         }
-        // The records of a batch start together.
+        // Allow a longer gap with more records in progress, because the records of a batch all start at once.
         let pace = period.last_started.since(period.start).div_f64(period.started as f64);
         let max_gap = (pace * (9 + worker.in_progress.max(1))).max(slack::TICK) + retrying;
         let rate = (period.started - 1) as f64 / now.since(period.start).as_secs_f64().max(1e-9);
@@ -161,8 +161,8 @@ impl Utilization {
         self.workers.remove(&node);
     }
 
-    /// Records the eviction of a running member, if it was slow. Half of `max.poll.interval.ms` is enough for that: the
-    /// interval counts from the start of a poll, which may spend the other half waiting for records.
+    /// Records the eviction of a running member, if it was slow. Half of `max.poll.interval.ms` since its poll returned
+    /// counts as slow: the interval begins when the poll does, and the poll may wait for the other half.
     pub(super) fn evicted(&mut self, node: NodeId, poll_interval: Duration, at: At) {
         let is_slow = |worker: &Worker| worker.is_occupied() && at.time.since(worker.polled) >= poll_interval / 2;
         if self.healed.is_some() && self.workers.get(&node).is_some_and(is_slow) {

@@ -321,7 +321,7 @@ impl Work {
             return;
         };
         progress.acked = (progress.acked.0.min(to), progress.acked.1.min(to));
-        // Finished work beyond the old offset may be in a transaction that never commits.
+        // Count the skip from the old committed offset: work beyond it may be in a transaction that never commits.
         let start = from.min(progress.frontier);
         if start < to {
             progress.jumps.push(start..to);

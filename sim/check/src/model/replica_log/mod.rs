@@ -45,7 +45,6 @@ pub(crate) struct BatchSummary {
     pub producer_info: Option<ProducerInfo>,
     /// The largest record timestamp.
     pub timestamp: Timestamp,
-    /// The size in bytes.
     pub size: u32,
     /// A chained hash of this batch and all batches before it. Two logs with the same hash at the same index agree up
     /// to there, so prefixes compare in one step.
@@ -506,7 +505,7 @@ impl ReplicaLog {
     /// Saves the current log, before its node truncates or resets it to `to`.
     pub fn save_prior_log(&mut self, to: Offset) {
         self.forget_durable_truncations();
-        // Drop a duplicate entry, since a follower can fetch and truncate the same batches indefinitely.
+        // Drop the last saved log if it is identical, since a follower can fetch and truncate the same batches forever.
         self.prior.pop_if(|last| {
             (last.to, last.start, last.flushed, chain(&last.batches))
                 == (to, self.start, self.flushed, chain(&self.batches))
@@ -584,7 +583,7 @@ impl ReplicaLog {
             found.log_end_offset <= log.last().map_or(start, |last| last.next.max(start))
                 && found.batches.iter().all(|batch| has(log, batch))
         };
-        // Only durable data is ever indexed or deleted.
+        // Kafka indexes and deletes only durable data, so the log was durable up to the higher of those two offsets.
         let indexed = found
             .files
             .iter()
@@ -629,8 +628,8 @@ impl ReplicaLog {
         self.flushed = self.flushed.min(shared);
     }
 
-    /// Whether the segments that recovery found from `base` on are stale: an unsynced truncation deleted them, and they
-    /// follow the batches appended since without a decrease in leader epoch.
+    /// Whether the segments that recovery found from `base` on are stale: a truncation deleted them, but a power loss
+    /// brought them back, and they follow the batches appended since without a decrease in leader epoch.
     pub fn are_stale_segments(&self, found: &LogRecovered, base: Offset) -> bool {
         let previous = self.batches[..count_below(&self.batches, base)].last();
         let has_returned = |prior: &PriorLog| {

@@ -51,6 +51,6 @@ fn expected_epoch(flushed_epoch: i32) -> LeaderEpoch {
 #[test]
 fn a_segment_that_returns_with_its_index_is_the_one_that_was_durable() {
     assert_eq!(expected_epoch(0), LeaderEpoch(0));
-    // The older segment cannot return once its successor was synced, so a replica that has epoch 0 is still reported.
+    // Once the segment of epoch 1 was synced, that of epoch 0 cannot return, so finding it would be a violation.
     assert_eq!(expected_epoch(1), LeaderEpoch(1));
 }

@@ -147,7 +147,7 @@ impl Model {
                         .filter(|write| write.partition == share.id && write.group == share.group);
                     let replay = |stored, write| Stored::after(stored, at.time, write);
                     share.stored = match left.clone().fold(None, replay) {
-                        // The surviving snapshot was already pruned in favour of a newer one, which is now lost.
+                        // The last surviving snapshot was already pruned, and the newer one that replaced it is lost.
                         Some(stored) if stored.snapshot < start => {
                             left.filter(|write| write.at.1 >= start).fold(None, replay)
                         }

@@ -105,7 +105,7 @@ impl ShareGroup {
         self.members.values().filter(|member| member.is_live(nodes))
     }
 
-    /// Whether a partition has no consumer because of `lost-share-assignment`.
+    /// Whether a partition has no consumer because a member missed its assignment (`lost-share-assignment`).
     fn has_lost_assignment(&self, nodes: &Nodes, partition: TopicPartition) -> bool {
         self.live_members(nodes)
             .any(|member| member.lost_assignment.contains(&partition))

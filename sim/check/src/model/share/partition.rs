@@ -29,8 +29,8 @@ pub(crate) struct SharePartition {
     pub highest_start: Offset,
     /// When a leader first loaded the share partition, which happens at the first fetch.
     pub first_fetched: Option<SimTime>,
-    /// The group's latest assignment epoch before `first_fetched`. The coordinator requests no initialization in a
-    /// later epoch.
+    /// The group's latest assignment epoch before `first_fetched`. A request to initialize this partition with an epoch
+    /// up to this one, which arrives when state is already stored, is therefore a late duplicate.
     pub(super) first_assignment: GroupEpoch,
     /// The epoch of the group's latest assignment.
     pub(super) last_assignment: GroupEpoch,
@@ -174,7 +174,7 @@ impl SharePartition {
             Ending::Rejected => "was rejected".to_owned(),
             Ending::Exhausted(count) => {
                 let steps = self.record(offset).map_or(&[][..], |record| &record.steps);
-                // After a failed write, a delivery may end twice.
+                // After a failed state write, a delivery may end twice, so take its last ending.
                 let end_of = |delivery| {
                     steps.iter().rev().find_map(|step| match step.action {
                         Action::Changed {
@@ -246,9 +246,9 @@ impl SharePartition {
             _ if model.shares.groups[&self.group].has_lost_assignment(nodes, self.id) => {
                 Weakness::LostShareAssignment.into()
             }
-            // The group coordinator does not initialize a partition twice.
+            // Lost state stays missing, because the group coordinator does not initialize a partition twice.
             None => self.after_state_loss(model, SimTime(0)),
-            // A group that has lost its epoch is fenced when it tries to initialize the partition again.
+            // A group whose epoch went back after data loss is fenced when it initializes the partition again.
             Some(stored) if stored.state_epoch.0 > self.last_assignment.0 => {
                 model.after_share_group_loss(&self.group, stored.initialized)
             }

@@ -78,7 +78,7 @@ impl Model {
                 if matches!(kind, AcknowledgeType::Accept | AcknowledgeType::Reject) {
                     record.confirmed.get_or_insert(confirmation);
                 }
-                // A rejected record may still wait for its dead letter.
+                // A rejected record is not finished yet, because its dead letter may still have to be written.
                 if kind == AcknowledgeType::Accept {
                     record.ending.get_or_insert((ctx.at, Ending::Accepted));
                 }

@@ -68,7 +68,7 @@ impl Model {
         }
     }
 
-    /// Records damage for each of the `refused` producers whose deposed coordinator is `server`.
+    /// If `server` is a deposed coordinator, records that it may have fenced the `refused` producers from stale state.
     pub(crate) fn note_refusals(&mut self, now: SimTime, server: NodeId, refused: Vec<ProducerId>) {
         for producer in refused {
             if let Some(id) = self.transactions.owner(producer)

@@ -90,7 +90,7 @@ impl Transaction {
             stored: model.sends.sends.at(*send).location().and_then(stored),
         });
         let offsets = self.offsets.iter().map(move |sent| {
-            // Under transaction version 1, the next transaction may send the same offset with the same epoch.
+            // Stop at this transaction's end: under version 1, the next may send the same offset with the same epoch.
             let writes = model.transactions.offset_writes_since(sent.at).iter();
             let mut writes = writes.take_while(|write| self.ended.is_none_or(|(ended, _)| write.at <= ended));
             let write = writes.find(|write| write.is_of(self, sent) && write.is_committed(model));

@@ -167,7 +167,7 @@ impl Model {
             .or_else(|| self.excuse_at_coordinator(producer, Harm::LostTransactionState.during(from, until)))
     }
 
-    /// The pending offsets that were appended for a transaction before it ended.
+    /// The offset writes that a group coordinator appended for a transaction before the transaction ended.
     fn offset_writes_by<'a>(&'a self, transaction: &'a Transaction) -> impl Iterator<Item = &'a OffsetWrite> {
         let writes = self.transactions.offset_writes_since(transaction.begun).iter();
         let writes = writes.take_while(|write| transaction.ended.is_none_or(|(ended, _)| write.at <= ended));
@@ -221,7 +221,7 @@ impl Model {
         };
         parts.iter().filter_map(|part| part.stored).any(|(log, offset, _)| {
             let partition = &self.partitions[log];
-            // The newest marker may be a late duplicate from an earlier transaction.
+            // Look at every marker of this epoch, since the newest may be a late duplicate from an earlier transaction.
             let markers = partition
                 .committed_log
                 .transactions

@@ -188,8 +188,8 @@ impl Id {
         })
     }
 
-    /// Like `decisions`, for transactions that included a partition of a deleted topic. They still hold it by name, but
-    /// their events can no longer list it.
+    /// Like `decisions`, for transactions that included a partition of a deleted topic. The coordinator still holds
+    /// that partition by topic name, but the traced entries can no longer list it.
     pub fn decisions_after_deletion(
         &self,
         (producer, decision): ((ProducerId, ProducerEpoch), Decision),

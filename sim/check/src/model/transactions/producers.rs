@@ -85,7 +85,7 @@ impl Model {
         let (ack, transaction) = (self.sends.ack(send)?, self.transaction_of(send.uid)?);
         let stored = self.partitions[ack.partition].committed_log.at(ack.offset?)?.uid;
         let earlier = self.transaction_of(stored?)?;
-        // Only another producer can have appended a later record first.
+        // If the stored record was sent later than this one, only another producer can have appended it first.
         if stored >= Some(send.uid) && earlier.node == transaction.node {
             return None;
         }

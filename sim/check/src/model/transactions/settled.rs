@@ -23,7 +23,7 @@ impl Model {
         let coordinator = log.replica(log.state.as_ref()?.leader?);
         let leading = coordinator.leading_in(log.newest_epoch())?;
         let write = id.writes.iter().rfind(|write| write.is_in(&coordinator.replica_log))?;
-        // An append that is refused for lack of replicas leaves no trace in the log.
+        // An append that is refused for lack of replicas leaves no trace in the log, so rule out a small ISR.
         let is_certain = log.is_live(coordinator.slot, nodes)
             && !coordinator.may_have_compacted(None, write.at.time)
             && !log.had_small_isr_since(write.at.time)

@@ -1,9 +1,9 @@
 //! A weakness of Kafka: a fenced producer gets the epoch of its successor.
 //!
 //! Under transaction version 2, an abort bumps the epoch, so the coordinator treats an abort with the previous epoch as
-//! a retry. But a successor that uses version 1 aborts without a bump, and the previous epoch is then the fenced
-//! producer's. If both producers request the next epoch, they share that too, because the second request also looks
-//! like a retry.
+//! a retry, and responds with the current epoch. But a successor that uses version 1 aborts without a bump, so the
+//! previous epoch is the fenced producer's, whose own abort then passes as a retry. If both producers request the next
+//! epoch, they share that too, because the second request also looks like a retry.
 
 use broker_core::protocol::{Request, Response};
 use broker_core::trace::TransactionCause;

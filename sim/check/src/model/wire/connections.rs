@@ -43,7 +43,7 @@ pub(crate) struct Connection {
     pub muted_until: SimTime,
     /// Whether the server has closed the connection or seen it closed, and so ignores anything that still arrives.
     is_hung_up: bool,
-    /// The largest partition limit of any fetch so far. Incremental fetches do not repeat it.
+    /// The largest per-partition byte limit of any fetch so far. Incremental fetches do not repeat the limit.
     partition_bytes: u32,
 }
 
@@ -215,7 +215,7 @@ impl Connection {
         self.served = self.served.and(Some(now));
         let index = self.index_of(id)?;
         let exchange = &mut self.exchanges[index];
-        // The server measures throttle time on its own clock, so it may have started earlier than expected.
+        // The server times a throttle on its own clock, so it may have begun this request before `ready_at`.
         (exchange.ready_at, exchange.has_responded) = (exchange.ready_at.min(now), true);
         self.muted_until = if throttle.is_zero() { SimTime(0) } else { now + throttle };
         if let Some(next) = self.exchanges.get_mut(index + 1) {

@@ -77,8 +77,8 @@ impl Wire {
             };
             let (Link { client, server, .. }, waited) = (connection.link, ctx.at.time.since(since));
             let is_slow = waited > allowed + slack::TICK || !ctx.nodes.is_awake(server);
-            // A client that waits too long is reported by its own rule. A server that waits too long stops being
-            // excused.
+            // Another rule reports a producer or consumer that waits too long. Other nodes are excused for a limited
+            // time.
             if is_slow && (self.clients.get(client).is_some() || waited < millis(longest).saturating_mul(2)) {
                 self.held_up.insert(client, ctx.at.time);
             }

@@ -73,7 +73,7 @@ impl<'a> FailureIndex<'a> {
                 let by_server = failures.calls.entry(call.client).or_default();
                 by_server.entry(call.server).or_default().push(call);
             }
-            // MongoDB's drivers keep a request open to watch the server.
+            // MongoDB's drivers keep a request open to watch the server, so its lack of a response is not a failure.
             let is_watch = call.ending == Ending::Open && failures.is_setup(call);
             if call.has_failed() && !routine.includes(call) && !is_watch {
                 failures.failures.entry(call.client).or_default().push(call);
@@ -155,8 +155,8 @@ impl<'a> FailureIndex<'a> {
         let (at, event) = incidents.map(|incident| &incident.began).find(|(at, event)| {
             at.time >= time && !matches!(event, Environment::Paused | Environment::FaultBegan(..))
         })?;
-        // SIGTERM kills a program without a handler as abruptly as SIGKILL. A consumer shows this by not leaving its
-        // group.
+        // SIGTERM kills a program that has no handler as abruptly as SIGKILL. Count that as a crash, which can be
+        // recognised by a consumer that did not leave its group.
         let is_orderly = || {
             let is_member = model.handling.assignments.iter().any(|change| change.node == node);
             let mut departures = model.departures.range((node, At::default())..=(node, *at));
@@ -284,7 +284,7 @@ impl<'a> FailureIndex<'a> {
 
     fn of_call(&self, call: &Call) -> Deviation {
         let step = self.call_step(call.client, call.server, self.failed_operation(call));
-        // A fault triggered by the request begins only when the request arrives, so allow a margin.
+        // A fault that the request triggers begins only on its arrival. The margin dates the failure after that fault.
         Deviation::new(call.client, step, call.ended.time.max(call.sent.time + EXIT_MARGIN))
     }
 

@@ -50,7 +50,7 @@ impl Endings<'_> {
         self.is_assumed() && (names::is_intermediate(location) || has_retry_time)
     }
 
-    /// Whether this topic or table counts as an ending even if most of the inputs in it succeeded.
+    /// Whether an input without an output counts as ending here, even if this location holds more successful inputs.
     pub fn is_certain(self, location: &str) -> bool {
         !self.is_assumed() || names::is_dead_letter_queue(location)
     }

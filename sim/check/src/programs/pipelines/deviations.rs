@@ -199,7 +199,7 @@ impl<'a> Tracer<'a> {
         let previous = self.records.range(earlier).next_back().map(|(_, success)| success);
         let next = self.next_success(record);
         let is_spared = match failure.step {
-            // A producer gives up on its oldest records first.
+            // A producer gives up on its oldest records first, so if the previous one survived, this one did too.
             FailedStep::Produce => previous
                 .and_then(|one| one.appended)
                 .is_some_and(|at| at > failure.time),
@@ -236,8 +236,8 @@ impl<'a> Tracer<'a> {
             FailedStep::Crash => {
                 self.is_committed_by(input, failure) && !self.service.may_be_removed(input, failure.time)
             }
-            // A service that waits for its outputs can also lose records at shutdown, so require proof from a record
-            // that succeeded.
+            // A service that waits for its outputs can also lose records at shutdown, so require proof: another record
+            // whose offset was committed before its output was appended.
             FailedStep::Shutdown if self.was_blocked_at(node, input, failure.time) => *self
                 .early_committers
                 .borrow_mut()
@@ -362,7 +362,7 @@ impl<'a> Tracer<'a> {
         let end = match next_done {
             Some(done) if self.service.groups.is_empty() => done.max(on_node.start.time),
             Some(done) => done.max(on_node.end.time),
-            // If the service never produces any output, there is no later failure to look for.
+            // If no input has an output, end the period here, so that unrelated later failures are not blamed.
             None if self.records.is_empty() => on_node.end.time,
             None => NEVER,
         };
@@ -434,7 +434,7 @@ impl<'a> Tracer<'a> {
                 FailedStep::Produce
             }
         };
-        // The fault may begin while the output is in flight or its transaction is open.
+        // Date the failure after the send: its fault may begin while the output is in flight or its transaction open.
         let is_bounded = end != NEVER && *outcome == OutputOutcome::Aborted;
         Some(Deviation::new(
             node,

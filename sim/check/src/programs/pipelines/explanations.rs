@@ -168,7 +168,7 @@ impl Pipeline<'_> {
                 let last_output = self.pipeline.by_id[input.id].outputs.last().map(|output| output.at);
                 let period = input.request.map(|request| &request.period);
                 let since = period.map(|period| period.start).or(before).unwrap_or_default();
-                // The rows of a sink have no times.
+                // Sink rows have no times, so `after` may be unknown. For a missing output, use the end of its request.
                 let is_missing = matched.count(&OutputOutcome::Stored) == 0;
                 let after = after.or(period.filter(|_| is_missing).map(|period| period.end));
                 Subject {
@@ -351,7 +351,7 @@ impl Pipeline<'_> {
             let is_early = input.partition == lost.partition && sender == node && *committed < output.at;
             is_early.then_some((*input, *committed, output.at))
         });
-        // After a failed commit, a redelivery explains a later output.
+        // An input that was redelivered after the commit proves nothing, since that explains its late output.
         let (input, committed, appended) =
             early.min_by_key(|(input, ..)| (input.offset > lost.offset, input.offset.0.abs_diff(lost.offset.0)))?;
         let is_redelivered = self

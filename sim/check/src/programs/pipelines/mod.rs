@@ -260,8 +260,8 @@ impl<'a> Pipeline<'a> {
     }
 
     fn judge_inputs(&self, reporter: &mut Reporter<'_>, doubt: Option<&str>) {
-        // Unreadable outputs may be some of the missing ones. If there are too few to explain all, each is credited to
-        // an input that was in progress when it was written.
+        // Outputs without a readable id may be some of the missing ones. If there are too few to explain all missing
+        // outputs, each is credited to an input that was in progress when that output was written.
         let mut spare: Vec<At> = self
             .pipeline
             .without_id
@@ -722,7 +722,7 @@ impl<'a> Service for Pipeline<'a> {
             // The group may have finished a record that was lost at this offset.
             return share.excuse(record.offset, at);
         }
-        // Where inputs share an id, it is unknown which transactions were about this one.
+        // Where inputs share an id, it is unknown which transactions processed this input.
         let is_unique = distinct(&self.pipeline.by_id[input.id].inputs).nth(1).is_none();
         let Some(record) = input.record.filter(|_| is_unique) else {
             return Classification::Violation;

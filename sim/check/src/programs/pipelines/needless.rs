@@ -43,7 +43,7 @@ pub(super) fn check(reporter: &mut Reporter<'_>, service: &Pipeline<'_>, interru
     if fanned_out.count() * FAN_OUT >= with_output.count() {
         repeats.retain(|repeat| !repeat.are_different);
     }
-    // A client that commits in the background may be ahead of the rows that its application has written.
+    // A client that commits in the background may commit before its rows are written, so extend the period.
     let lead = if service.pipeline.spec.sink.is_some() {
         slack::RECOVERY
     } else {

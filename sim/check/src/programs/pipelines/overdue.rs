@@ -16,7 +16,8 @@ use crate::programs::{AppendedRecord, Evidence, Reporter};
 
 /// The longest time allowed without a commit. Exceeds the longest common commit interval, Kafka Connect's 60 s.
 const INTERVAL: Duration = Duration::from_secs(75);
-/// The limit for a pipeline with a sink. Rows have no times, so one poll may take the default `max.poll.interval.ms`.
+/// The limit for a pipeline with a sink. Its rows have no times, so the work on one poll is assumed to take up to the
+/// default `max.poll.interval.ms`.
 const SINK_INTERVAL: Duration = Duration::from_secs(300);
 /// The minimum number of uncommitted records for a finding, since a service that commits by count waits long under a
 /// light load.

@@ -30,8 +30,9 @@ impl Pipeline<'_> {
         self.has_no_row_before(time) && (self.was_stored(input) || self.should_have_rows_by(time))
     }
 
-    /// Whether the service had been committing inputs long enough by `time` that some rows should exist. Its writes to
-    /// a sink that a command reads are not visible, but an early commit alone would not have lost them all.
+    /// Whether the service had been committing inputs long enough by `time` that some rows should exist. This is the
+    /// only evidence for a sink that a command reads, since writes to it are not visible. Committing early would lose
+    /// only the last few rows, not all of them.
     fn should_have_rows_by(&self, time: SimTime) -> bool {
         let spec = &self.pipeline.spec;
         if spec.sink.is_none() || matches!(spec.sink, Some(RowSource::Database(_))) {
@@ -107,8 +108,8 @@ impl Pipeline<'_> {
         )
     }
 
-    /// The last of the `WIPES` sent to the sink's server that no earlier row survived. If earlier rows survived, the
-    /// request was for another table.
+    /// The last of the `WIPES` sent to the sink's server after which no earlier row remained. If earlier rows survived
+    /// a request, it was for another table.
     fn wipe(&self) -> Option<&Call> {
         let Some(RowSource::Database(query)) = &self.pipeline.spec.sink else {
             return None;

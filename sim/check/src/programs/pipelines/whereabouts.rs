@@ -110,7 +110,7 @@ impl Scan<'_> {
                 None => endings.push(location),
             }
         }
-        // A producer's retry needs no ending of its own.
+        // An input that a producer sent twice needs to be declined or dead-lettered only once.
         let repeats = self.service.model.repeats;
         let originals =
             BTreeSet::from_iter(distinct(&records.inputs).map(|input| *repeats.get(&input.uid).unwrap_or(&input.uid)));
@@ -319,8 +319,8 @@ impl Pipeline<'_> {
 }
 
 impl Checker {
-    /// Warns about the endings that Trial assumed, and if so many inputs were declined or dead-lettered that the main
-    /// path went untested.
+    /// Warns about locations that were only assumed to hold declined inputs. Also warns if so many inputs were declined
+    /// or dead-lettered that the main path went untested.
     pub(super) fn note_side_exits(&mut self, service: &Pipeline<'_>) {
         let origin = service.pipeline.spec.origin();
         let mut inferred = SortedSet::new();

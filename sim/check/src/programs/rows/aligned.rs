@@ -30,7 +30,7 @@ fn is_drawn(text: &str) -> bool {
 pub(super) fn read<'a>(lines: &[Line<'a>], count: Option<usize>) -> Result<Table<'a>, String> {
     let has_top = is_rule(lines[0].text);
     let rule = lines[usize::from(!has_top)];
-    // A row may consist of dashes too, so later rules have to look like the first.
+    // A data row may consist of dashes too, so a later line is a horizontal rule only if it looks like the first rule.
     let is_border = |line: &Line<'_>| is_drawn(line.text) || line.text == rule.text && rule.text.starts_with('+');
     let Some(first) = lines.iter().find(|line| !is_border(line)) else {
         return Ok(Table::default());

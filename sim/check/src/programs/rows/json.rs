@@ -70,7 +70,7 @@ fn push_token(json: &mut String, token: &str) {
         .find_map(|quote| token.strip_prefix(quote)?.strip_suffix(quote));
     match (string, token) {
         (Some(text), _) => json.extend(["\"", &text.replace("\\'", "'").replace('"', "\\\""), "\""]),
-        // `[Object]` and `[Array]` stand for deeply nested values.
+        // mongosh prints `[Object]` and `[Array]` in place of deeply nested values.
         (None, "undefined" | "NaN" | "Infinity" | "-Infinity" | "Object" | "Array") => json.push_str("null"),
         (None, _) => json.push_str(token),
     }

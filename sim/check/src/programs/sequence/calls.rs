@@ -135,13 +135,13 @@ fn add_work<'a>(scope: &Scope<'a>, selection: &mut Selection<'a>) {
     }
 }
 
-/// The first failed or slow call of each kind, and the attempt that followed the last one.
+/// Selects the first failed or slow call of each kind, and the attempt that followed the last such call.
 fn add_failures<'a>(scope: &Scope<'a>, selection: &mut Selection<'a>) {
     let calls = &scope.model.handling.calls;
     let horizon = scope.horizon();
     let since = scope.onset().max(scope.period.start);
-    // Clients retry other requests by themselves. The effects of those show in the assignments and in a stall's last
-    // calls.
+    // Skip the requests that Kafka clients retry by themselves. Their failures show in the steps for assignments and
+    // for a stall's last calls.
     let is_work = |call: &Call| match call.operation {
         Operation::Kafka(api) => {
             matches!(

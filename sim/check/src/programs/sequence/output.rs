@@ -137,7 +137,7 @@ fn candidates<'a>(scope: &Scope<'_>, output: &'a [Printed]) -> Vec<Candidate<'a>
         let interest = if names_record && is_error && is_subject {
             Interest::ErrorAboutRecord
         } else if line.time > horizon {
-            // A buffered line, or the exception of a task that nobody awaited, only appears when the program exits.
+            // Keep a stall's late errors: buffered lines and exceptions of unawaited tasks appear only at exit.
             if !(scope.subject.is_stall && is_subject && is_error && is_new) || is_library {
                 continue;
             }

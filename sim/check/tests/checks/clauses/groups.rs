@@ -117,7 +117,7 @@ pub(super) fn processing() -> Vec<Pair> {
 }
 
 pub(super) fn forwarding() -> Vec<Pair> {
-    /// Record a is forwarded after its commit, and b never.
+    /// Record a is forwarded only after its offset is committed, and record b is never forwarded.
     const EARLY: &str = "w1 works a@0; w1 asks 0 0; w1 answered 0 0 NotCoordinator; instantly; w1 commits 0 2 1
         w1 copies x a@0 1; w1 copied x@0; w1 retried a@0 x; kill 301";
     const BURIED: &str = "w1 works a@0 3; w1 copies z a@0 3 dead; w1 copied z@0 dead; w1 buried a@0 z";
@@ -358,7 +358,7 @@ pub(super) fn membership() -> Vec<Pair> {
         group(AFTER, &format!("{DONE}; {OLD_POSITION}"))
             .allows(Clause::RecreatedTopic, Check::SkippedProcessing)
             .unless("w2 does g@n2", ""),
-        // In the near miss, the position is committed when the two topics can no longer be confused.
+        // In the near miss, the position is committed too long after the recreation to be meant for the old topic.
         group(AFTER, &format!("{DONE}; {OLD_POSITION}"))
             .allows(Clause::RecreatedTopic, Check::SkippedProcessing)
             .unless("w1 commits n", "wait 10; tick; wait 1; w1 commits n"),

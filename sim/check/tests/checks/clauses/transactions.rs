@@ -243,7 +243,7 @@ pub(super) fn inputs() -> Vec<Pair> {
         services(V1, OLD_POSITION)
             .allows_all(Clause::RecreatedTopic, SKIPPED)
             .unless("1:g", "2:g"),
-        // In the near miss, the offset is committed when the two topics can no longer be confused.
+        // In the near miss, the offset is committed too long after the recreation to be meant for the old topic.
         history(V1, OLD_POSITION)
             .allows(Clause::RecreatedTopic, Check::ExactlyOnceCount)
             .unless("transform b x", "transform b x; wait 10; wait 1"),

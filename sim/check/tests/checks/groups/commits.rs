@@ -28,7 +28,7 @@ fn violated_by(events: Vec<Event>) -> Vec<Check> {
     let (coordinator, ..) = facts();
     let mut steps = steps(&script(""), AFTER);
     for event in events {
-        steps.extend([Step::SameStep, Step::Event(coordinator, event)]);
+        steps.extend([Step::Simultaneous, Step::Event(coordinator, event)]);
     }
     let checks = watch(&steps, AFTER);
     let all = Check::ALL.iter().copied();

@@ -482,7 +482,7 @@ impl Script {
                 self.send(words[0], None);
                 self.write(words[0], log(words[1]), None);
             }
-            "instantly" => self.steps.push(Step::SameStep),
+            "instantly" => self.steps.push(Step::Simultaneous),
             "power" => self.lose_power(log(words[0]), offset(words[1])),
             "unknown" => self.entry(What::SendUnknown(SendUnknown {
                 uid: uid(words[0]),

@@ -8,7 +8,8 @@
 //! The manual leaves out these thresholds. A seed is an outlier if it exceeds twice the baseline's highest value plus
 //! twice the baseline's range. For a figure that depends on luck, one outlier fails only if the baseline has the same
 //! seed, is from the same build, and no figure leapt up in one seed and down in another. Otherwise it takes several
-//! outliers, such as 3 of 3 or 4 of 10, and a new count of that kind needs as many seeds.
+//! outliers, such as 3 of 3 or 4 of 10. If such a count was zero in the baseline, it must be nonzero in that many
+//! seeds.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -290,7 +291,7 @@ impl Samples {
         let factor = LARGE.max(1.0 + scale.tolerance);
         let (risen, steady): (Vec<Pair>, Vec<Pair>) =
             self.pairs().partition(|pair| pair.after > factor * pair.before + slack);
-        // The noise includes the drop in a seed from which a rare event has moved away.
+        // Drops count as noise too, so that a rare event that only moved between seeds does not stand out.
         let noise = steady.iter().map(|pair| pair.change().abs()).fold(0.0, f64::max);
         // A figure that stays zero does so under any timing, so it is no evidence that the seed took the same course.
         let is_evidence = |pair: &Pair| pair.before > scale.resolution || edit.identical.contains(&pair.seed);

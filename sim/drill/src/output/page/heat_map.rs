@@ -81,7 +81,7 @@ pub(super) fn heat_map(results: &Results, all: &[Weakness<'_>]) -> String {
     html + LEGEND
 }
 
-/// The range of columns in each table. If one table is too narrow, the severe failures start a new one.
+/// The range of columns in each table. If one table cannot hold all columns, the severe failures start a new one.
 fn tables(columns: &[&Row]) -> Vec<Range<usize>> {
     let mut single = columns.partition_point(|row| !row.kind.is_severe());
     if columns.len() <= MAX_COLUMNS {

@@ -167,8 +167,8 @@ impl Catalog<'_> {
                 self.add_failover_in_replication(name, partition);
             }
             for length in [seconds(5), BEYOND_REQUEST, BEYOND_DELIVERY, LONGEST] {
-                // Raise the minimum instead of stopping a second broker, which would cost a small cluster its
-                // controller quorum and keep the ISR from shrinking.
+                // Raise `min.insync.replicas` instead of stopping a second broker. That would cost a small cluster its
+                // controller quorum, without which the ISR cannot shrink.
                 let faults = vec![
                     once(NOW, AlterConfig::min_insync_replicas(name, topic.replication_factor)),
                     lasting(NOW, length, Stop(Target::FollowerOf(name.clone(), partition))),

@@ -104,7 +104,7 @@ impl Catalog<'_> {
         self.burst(subject, BATCH, at, Duration::from_millis(10))
     }
 
-    /// A burst that keeps a program busy until a heartbeat tells it of a rebalance.
+    /// A burst that keeps a program busy long enough for its next heartbeat to report a rebalance.
     pub(super) fn surge(&self, subject: &Subject, at: Duration) -> Option<Burst> {
         self.burst(subject, BATCH * 4, at, seconds(4))
     }

@@ -116,8 +116,8 @@ impl Catalog<'_> {
         groups.filter(move |group| group.topics.iter().any(|fed| fed == topic))
     }
 
-    /// The reason not to delete a topic's records, if that could make a correct service fail. Only a pipeline that
-    /// begins or ends at the topic knows which records were deleted.
+    /// The reason not to delete a topic's records, if that could make a correct service fail. Only the checks of a
+    /// pipeline that begins or ends at the topic can excuse the deleted records.
     fn reason_to_keep(&self, topic: &str, users: &[&Subject]) -> Option<&'static str> {
         let pipelines = &self.scenario.pipelines;
         let is_written = users.iter().any(|user| has_topic(&user.client.writes, topic));
@@ -150,7 +150,7 @@ impl Catalog<'_> {
             return self.omit(&target, "no ACL of `[authorizer]` allows it");
         }
         self.fault_context.acls.extend(grants.iter().cloned());
-        // librdkafka's share consumer retries a denied fetch without a back-off, which costs much CPU time.
+        // Deny a share consumer's reads only briefly: librdkafka retries without a back-off, which costs much CPU time.
         let has_share_group = self
             .subjects
             .all

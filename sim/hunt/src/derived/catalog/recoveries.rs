@@ -61,7 +61,7 @@ impl Catalog<'_> {
             subject.startup + BEYOND_RETRIES,
             StallFetches::new(subject.target()),
         );
-        // A join ranks above a leave, since no later rebalance repairs what it has broken.
+        // A join is more important than a leave, since no later rebalance can repair the damage and so hide a bug.
         let join = lasting(away - BRIEF, BRIEF * 2 + PAUSE, Stop(subject.sibling()));
         let leave = fetch.then(BRIEF, lasting(away, BEYOND_RETRIES, Stop(subject.sibling())));
         for (cause, second, importance) in [

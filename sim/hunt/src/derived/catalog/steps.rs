@@ -24,8 +24,8 @@ use crate::derived::subjects::Subject;
 /// The number of consecutive commits after which a kill is tried, since a program may commit in several places, such as
 /// its loop and a timer.
 const COMMITS: u32 = 5;
-/// The number of steps after a burst by which a program is inside the batch. The first few may still be for earlier
-/// records.
+/// How many times a program passes a point after a burst before it is surely working on that burst. The first few times
+/// may still be for earlier records.
 const STEPS_INTO_BATCH: u32 = 5;
 /// Time for a request to arrive.
 const TRANSIT: Duration = Duration::from_millis(5);
@@ -137,7 +137,8 @@ impl Catalog<'_> {
                     _ => Some(length) == beyond_timeouts,
                 };
                 let importance = if kind == Kind::MessageLost && point.role != Role::Fetch {
-                    // A lost write may end the program, which would leave no fetches for later faults to hit.
+                    // Rank lost writes below lost fetches: one may end the program, leaving nothing for later faults to
+                    // hit.
                     Importance::Secondary
                 } else if is_best_length {
                     Importance::Primary
@@ -248,8 +249,8 @@ impl Catalog<'_> {
             return;
         }
         if point.role != Role::Commit && subject.is_member() {
-            // Block only one connection. If all were blocked, so would all workers be, and none could commit past
-            // another's record.
+            // Block only one connection, so that the program's other workers go on and may commit an offset past the
+            // blocked worker's unfinished record.
             let blocked = wait + delay + SECOND;
             let round = |at| {
                 [

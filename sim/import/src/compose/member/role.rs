@@ -129,7 +129,7 @@ fn in_kafka_image(member: &Member) -> Role {
         [first, ..] if first == "start" => true,
         words => words.join(" ").contains("redpanda start"),
     });
-    // An application that is built on the image may have a script of that name too.
+    // `run.sh` starts the broker, but an application that is built on the image may have its own `run.sh`.
     let script = if member.is_built() { "kafka/run.sh" } else { "run.sh" };
     if member.commands.is_empty() || runs_start || member.mentions(&["docker/run", script, "--override"]) {
         Role::Broker
@@ -167,7 +167,7 @@ fn is_custom_broker(member: &Member, has_broker: bool, uses: &BTreeMap<(&str, &s
     if is_unnamed_image {
         return !settings.is_empty();
     }
-    // An application may call its bootstrap servers `KAFKA_LISTENERS`.
+    // Listeners alone do not prove a broker: an application may call its bootstrap servers `KAFKA_LISTENERS`.
     starts_node(&settings) && (is_named || settings.iter().any(|setting| !setting.name.ends_with("listeners")))
 }
 

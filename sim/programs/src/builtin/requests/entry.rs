@@ -52,7 +52,7 @@ impl<'a> Entry<'a> {
         // IPv4 comes first, whatever this machine's resolver prefers.
         addresses.sort();
         let listens = |address: &&SocketAddr| {
-            // In virtual time, only `SO_ERROR` shows that a non-blocking connect has failed.
+            // Also check `SO_ERROR`: in virtual time, `connect_timeout` returns `Ok` even if the connect has failed.
             let socket = TcpStream::connect_timeout(address, request.timeout);
             matches!(socket.and_then(|socket| socket.take_error()), Ok(None))
         };
@@ -157,8 +157,8 @@ impl<'a> Entry<'a> {
 }
 
 /// Classifies a response status. A redirect is ambiguous: it may lead to a new order's page or to a login form. It
-/// counts as accepted only for a request without a `rate`, such as a login, since the load then shows whether that
-/// worked.
+/// counts as accepted only for a request without a `rate`, such as a login, since later requests show whether that
+/// login worked.
 pub(super) fn outcome(request: &Request, status: u16) -> RequestOutcome {
     match status {
         _ if request.accept.contains(&status) => RequestOutcome::Accepted,

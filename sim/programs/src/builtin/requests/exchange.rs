@@ -1,5 +1,5 @@
-//! One HTTP request on its own connection. If connections were reused, a server's idle timeout would make outcomes
-//! unknown.
+//! One HTTP request on its own connection. A reused connection might be closed by the server's idle timeout just as a
+//! request is sent, which would leave that request's outcome unknown.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::SocketAddr;

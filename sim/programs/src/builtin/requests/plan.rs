@@ -18,8 +18,8 @@ pub struct Plan {
     /// How long to wait for a server to listen. It is shorter than `settle`, so that there is time to report which
     /// server did not.
     pub(super) patience: Duration,
-    /// How long a failing load continues after `duration`. The rest of `settle` is left for the outputs of its last
-    /// request.
+    /// How long a load whose last request failed keeps sending after `duration`. It is shorter than `settle`, so that
+    /// the service has time to produce the outputs of the final request.
     pub(super) overtime: Duration,
 }
 

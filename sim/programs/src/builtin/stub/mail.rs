@@ -119,7 +119,7 @@ impl Session {
                 self.mail.sender = Some(from.address.into_owned());
                 OK
             }
-            // Settings for development often name a sender without a domain.
+            // Accept an invalid address, since development settings often name a sender without a domain.
             Err(Error::InvalidSenderAddress) if self.mail.sender.is_none() => {
                 let line = String::from_utf8_lossy(line);
                 self.mail.sender = line.split(['<', '>']).nth(1).map(str::to_owned);
@@ -166,7 +166,7 @@ impl Mail {
         let parts = message.iter().flat_map(|message| message.parts());
         let texts = Vec::from_iter(parts.filter(|part| part.is_text()).filter_map(|part| part.text()));
         let mut body = Vec::from_iter(texts.iter().map(|text| text.trim_end())).join("\n");
-        // Some clients send bare text, which may even look like a header.
+        // Fall back to the raw content: some clients send text without headers, which may be parsed as a header.
         if body.is_empty() && message.is_none_or(|message| message.subject().is_none()) {
             body = String::from_utf8_lossy(self.content.trim_ascii()).into_owned();
         }

@@ -83,8 +83,8 @@ impl<'a> Reader<'a> {
 
     fn value(&mut self, kind: u8, depth: usize) -> Option<Value> {
         Some(match kind {
-            // JavaScript stores large integers as doubles. Going through text drops the `.0`, so that the value matches
-            // the id.
+            // JavaScript stores large integer ids as doubles. Going through text drops the `.0`, so that they match the
+            // same ids in Kafka records.
             0x01 => f64::from_le_bytes(self.array()?)
                 .to_string()
                 .parse()

@@ -14,7 +14,7 @@ use crate::databases::binary::text_of;
 const MAX_PATTERNS: usize = 200;
 const SEPARATORS: [char; 6] = [':', '/', '|', '{', '}', ' '];
 const WORD_SEPARATORS: [char; 3] = ['-', '_', '.'];
-/// If more words with digits than this look like fixed names, they are treated as short random ids instead.
+/// At most this many words with digits, like `oauth2`, count as fixed names. If there are more, all count as ids.
 const MAX_NAMES: usize = 8;
 
 pub(super) fn tables(plan: &Plan) -> io::Result<Vec<Address>> {

@@ -20,7 +20,8 @@ pub(crate) struct Server {
     pub package: &'static str,
     /// The extension of init scripts.
     pub extension: &'static str,
-    /// The options that can hide the ready line (spelt with `_` instead of `-`), each with the arguments that undo it.
+    /// The options that can hide the log line that says the server is ready, each with the arguments that undo it.
+    /// Option names are spelt with `_` instead of `-`.
     pub log_options: &'static [(&'static str, &'static [&'static str])],
     /// Fills the data folder of a template.
     pub set_up: fn(&Recipe<'_>, &Setup) -> Result<(), Error>,

@@ -87,7 +87,8 @@ fn set_up(recipe: &Recipe<'_>, setup: &Setup) -> Result<(), Error> {
         chown(data, Some(NOBODY), Some(NOBODY))?;
     }
     let mut initdb = unprivileged(&recipe.installation.tool(&["initdb"])?)?;
-    // Checking passwords would put the template's random salt into the trial's traffic.
+    // Turn off password checks. They would send the template's random salt, so a rebuilt template would change the
+    // trial.
     initdb.extend(argv![
         "-D",
         data,

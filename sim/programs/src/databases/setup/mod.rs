@@ -47,7 +47,7 @@ pub(crate) struct Recipe<'a> {
     /// The wall clock at time 0, in nanoseconds, if there are scripts to run in virtual time.
     pub start: Option<u64>,
     pub installation: Installation,
-    /// The server's options that can hide its ready line, each with the arguments that undo it.
+    /// The options that can hide the log line that says the server is ready, each with the arguments that undo it.
     pub log_options: &'static [(&'static str, &'static [&'static str])],
 }
 

@@ -22,8 +22,8 @@ use crate::executors::virtual_time::VirtualTime;
 use crate::kafka::{Cluster, Installation, Layout};
 use unjudged::measure_obstacle;
 
-/// The minimum time that a finding's triggers get to fire. Shrinking ends a trial just after they fired on the model,
-/// which may be too early for real nodes.
+/// The minimum time that a finding's triggered faults (`when`) get to fire. Shrinking ends a trial just after they have
+/// fired on the simulated brokers, which may be too early for real nodes.
 const TRIGGER_WINDOW: Duration = Duration::from_secs(5);
 
 pub struct OnKafka {
@@ -83,8 +83,8 @@ impl Executor for OnKafka {
     }
 }
 
-/// The seed for the random settings, faults and replica placement. A finding keeps its original seed here, so that
-/// other seeds vary only the timing.
+/// The seed for the random settings, faults and replica placement. A saved finding always uses its original seed for
+/// these, so that running it with another `seed` varies only the timing.
 pub fn drawing_seed(scenario: &Scenario, seed: u64) -> u64 {
     scenario.failure.as_ref().map_or(seed, |failure| failure.seed)
 }

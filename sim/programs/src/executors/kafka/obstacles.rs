@@ -77,7 +77,7 @@ fn has_anonymous_client(case: &Scenario) -> bool {
 
 /// Why the Kafka release `kafka` cannot run the scenario. `None` if it can.
 pub fn wrong_release(scenario: &Scenario, kafka: &Installation) -> Option<String> {
-    // The checks would expect the features of one major version from nodes of the other.
+    // Refuse to mix 3.9 and 4.x, since the checks would expect the behaviour of the scenario's version.
     let version = scenario.cluster.config.version;
     if (version == KafkaVersion::V3_9) == kafka.is_at_least(KafkaVersion::V4_1) {
         return Some(format!(

@@ -99,7 +99,8 @@ impl Executor for RealTime<'_> {
             ends_with_duration: matches!(self.mode, Mode::Exec) && scenario.command.is_none(),
             searches_stores: false,
         };
-        // The cluster's boot takes no real time, so set time 0 that far in the past.
+        // Booting the cluster takes simulated time but no real time. Backdate time 0 by that much, so that the
+        // simulated wall clock matches the host's when the cluster is ready.
         let boot = on_fresh_thread(|| external::boot_time(scenario, seed, &location));
         scenario.wall_clock = scenario
             .wall_clock

@@ -67,8 +67,8 @@ pub struct VirtualTime {
     pub echo: Echo,
     pub rerun: Rerun,
     is_warm: bool,
-    /// Whether the scenario is still being discovered. If so, every host name resolves, so that a refused connection
-    /// reveals the port, and no warnings are printed.
+    /// Whether `trial init` is still discovering the scenario. If so, no warnings are printed, and every host name
+    /// resolves, so that a program goes on to connect and thereby reveals the port that it expects.
     pub is_exploring: bool,
     /// Whether a trial with a finding hashes the programs' files. The hashes are only needed if the failure is kept.
     pub fingerprints_findings: bool,

@@ -27,7 +27,8 @@ fn is_kernel_path(path: &Path) -> bool {
 /// that the first run left behind, since their mere existence may matter.
 pub(super) fn changed_files(first: &RunReport, second: &RunReport, since: Timestamp) -> Vec<PathBuf> {
     let has_changed = |path: &&PathBuf| {
-        // The file system's clock ticks every few milliseconds, so an equal time may be from before the run.
+        // File times tick only every few milliseconds, so a time equal to `since` counts only if the first run wrote
+        // the file.
         let order = changed_at(path).cmp(&Some(since));
         !is_kernel_path(path) && (order.is_gt() || order.is_eq() && first.written.contains(*path))
     };

@@ -165,8 +165,8 @@ fn warn_once(executor: &VirtualTime, warning: &str) {
     }
 }
 
-/// Reruns a trial to check determinism, and returns the run to report. If the first run filled a cache, that is a later
-/// run with the same verdict, which the seed reproduces from now on.
+/// Reruns a trial to check determinism, and returns the run to report. That is normally `first`. But if `first` filled
+/// a cache on disk, the seed no longer reproduces it, so a later run with the same verdict is returned.
 fn verify(executor: &VirtualTime, scenario: &Scenario, requested: Wanted<'_>, mut first: Run) -> io::Result<Run> {
     let seed = first.finished.outcome.seed;
     let second = run(executor, scenario, seed, Wanted::default(), Echo::No)?;
@@ -175,7 +175,7 @@ fn verify(executor: &VirtualTime, scenario: &Scenario, requested: Wanted<'_>, mu
         return Ok(first);
     }
     let changed = nondeterminism::changed_files(&first.trace, &second.trace, first.started);
-    // With tracing, the first run's trace has already been printed, so a later run cannot replace it.
+    // Rerun until two runs agree. Skip that when tracing, since the first run's trace has already been printed.
     if !changed.is_empty() && !requested.trace && second.verdict() == first.verdict() {
         let mut previous = second.trial();
         for _ in 0..SETTLING_RUNS {
@@ -262,7 +262,7 @@ fn run_on(
     let started = nondeterminism::changed_at(&scratch.folder).unwrap_or_default();
     programs::raise_limits(&mut scratch.scenario);
     let Scratch { folder, scenario } = &scratch;
-    // A snapshot contains the passwords, so all warm trials must use the same ones.
+    // A snapshot contains the passwords that this entropy generates, so all warm trials must use the same seed.
     let entropy = Entropy::from_seed(if executor.is_warm { 0 } else { seed });
     let options = Options {
         brokers: scenario.cluster.broker_nodes(),

@@ -32,13 +32,13 @@ pub(crate) trait Backend {
     /// Kills all remaining processes of the run.
     fn kill(&mut self, client: usize);
     fn exit_status(&mut self, client: usize) -> Option<ExitStatus>;
-    /// For a run that has just failed: a phrase for the error message that names what the supervisor refused it shortly
-    /// before.
+    /// For a run that has just failed: a phrase for the error message that names the system call, if any, that the
+    /// supervisor refused shortly before the failure.
     fn last_refusal(&self, _client: usize) -> Option<String> {
         None
     }
-    /// Like `last_refusal`, for a refusal that seemed harmless. It only counts if the run's output contains one of the
-    /// returned phrases.
+    /// Like `last_refusal`, for a refused call that most programs can do without. Also returns phrases: the call is
+    /// blamed only if the run's output contains one of them.
     fn last_probe(&self, _client: usize) -> Option<(String, Vec<String>)> {
         None
     }
@@ -134,7 +134,7 @@ impl Lifecycle {
         let running = self.clients[client].running.as_mut().filter(|run| run.number == number);
         match (order, running) {
             (ProcessCommand::Start, _) => self.start(client, number, now, backend),
-            // If the run has already exited unnoticed, that exit was not caused by this order, and may be a failure.
+            // Ignore the stop if the run has already exited, so that its exit can still be reported as a failure.
             (ProcessCommand::Stop | ProcessCommand::LastStop, Some(_)) if backend.exit_status(client).is_some() => {}
             (ProcessCommand::Stop | ProcessCommand::LastStop, Some(run)) => {
                 run.stop_by
@@ -258,7 +258,8 @@ impl Lifecycle {
                 return true;
             };
             let is_listing = matches!(command.watch, Watch::Listing | Watch::Requests);
-            // The clients of `trial serve` keep running, and need not close their connections.
+            // Under `trial serve`, clients may stay connected, so wait only until their pending requests have been
+            // read.
             let may_send = sockets.is_connected(exit.client) && (!command.is_external() || sockets.has_backlog());
             let is_read = !may_send && exit.run.tails.iter().all(Tail::is_complete);
             is_read || !is_listing && exit.at + LINGER <= now

@@ -21,8 +21,8 @@ pub(crate) use schemas::Schemas;
 pub(crate) use sockets::Sockets;
 
 pub(crate) const WAKER: Token = Token(0);
-/// The kinds of poll token, stored in the two lowest bits. Kind 0 is for the waker and for the descriptors of the
-/// server's owner.
+/// The kinds of poll token, stored in the two lowest bits. Kind 0 is for the waker, and for descriptors that the code
+/// using this server registers itself (see `Server::owner_token`).
 const LISTENER: usize = 1;
 const CONNECTION: usize = 2;
 const CONTROL: usize = 3;

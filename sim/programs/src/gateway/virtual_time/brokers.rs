@@ -25,7 +25,7 @@ use crate::kafka::{CLIENT_PORT, Cluster, Codec, Monitor, Pending, is_error_respo
 
 /// The folder for the nodes' files, relative to the supervisor's folder.
 const FOLDER: &str = "kafka";
-/// The first poll token for links. Lower tokens are for the output pipes of processes.
+/// The first poll token for connections to nodes (`Link`). Lower tokens are for the output pipes of processes.
 const FIRST_TOKEN: usize = 1 << 20;
 
 pub(super) struct Brokers {
@@ -342,8 +342,8 @@ impl Link {
         {
             self.unsent.advance(count);
         }
-        // Shut down only the write half, because the checks must know when the node has served its last request. Do it
-        // only once, since each shutdown makes the socket ready again.
+        // Shut down only the write half, and keep reading, so that the checks learn when the node has served its last
+        // request. Do it only once, since each shutdown makes the socket ready again.
         if self.unsent.is_empty() && std::mem::take(&mut self.is_closing) {
             let _ = self.socket.shutdown(Shutdown::Write);
         }

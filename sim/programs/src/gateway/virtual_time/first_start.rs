@@ -37,8 +37,8 @@ pub struct FirstStart {
 impl FirstStart {
     /// Starts the server, stops it once it is ready, and copies its files to the new folder `to`.
     pub fn run(mut self, to: &Path) -> io::Result<()> {
-        // Every trial starts from the files that this shutdown leaves, so do not excuse a busy loop in it as for other
-        // databases.
+        // A database that hangs in a busy loop while stopping is normally excused. Not here: every trial starts from
+        // the files that this shutdown leaves.
         self.server.is_database = false;
         let root = self
             .server

@@ -16,7 +16,7 @@ const SMTP_KEYWORDS: [&str; 9] = [
 ];
 const LOGIN: &str = "login";
 pub(super) const ERROR: &str = "error";
-/// A longer word is more likely a value than a name.
+/// The maximum length of a word in a label. A longer word is more likely a data value than a name.
 const MAX_WORD: usize = 24;
 const MAX_GRPC_METHOD: usize = 128;
 /// The maximum number of prepared statements that are remembered per connection.

@@ -1,7 +1,8 @@
 //! Runs real programs on the simulated world's clock.
 //!
-//! Before each of its events, the world asks for the next arrival. That is when programs run: up to the time of the
-//! event, or until they have sent something. Everything happens on the world's thread, so a seed reproduces the trial.
+//! Before each of its events, the world asks this gateway for the next input from the programs (an arrival). The
+//! programs then run up to the time of the event, or until they have sent something. Everything happens on the world's
+//! thread, so a seed reproduces the trial.
 
 mod brokers;
 mod disks;
@@ -405,7 +406,8 @@ impl Gateway for Supervised {
     }
 
     fn emit(&mut self, now: SimTime, emission: Emission) {
-        // Catch up first: the world does not call `next` while it boots, or while no program is left.
+        // Advance the programs' clock first: it moves in `next`, which the world does not call while it boots or while
+        // no program is left.
         self.programs.supervisor.skip_to(now.0);
         let now = self.now();
         match emission {

@@ -35,8 +35,8 @@ const COMPILER_OPTIONS: [&str; 4] = [
 const JAVA_VARIABLES: [&str; 4] = ["JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "_JAVA_OPTIONS", "JAVA_OPTS"];
 /// The monotonic clock at time 0, in nanoseconds. It is far from the wall clock, as on a real host.
 const UPTIME: u64 = 1_000_000_000_000;
-/// Variables that differ between two shells, or between two commands in one shell. Passing them on would shift every
-/// address in a program's memory.
+/// Variables that differ between two shells, or between two commands in one shell. Programs do not inherit them, since
+/// the environment's size shifts a program's memory addresses, which would make runs of one seed differ.
 const VOLATILE: [&str; 10] = [
     "_",
     "OLDPWD",
@@ -78,8 +78,8 @@ fn environment(mut variables: BTreeMap<OsString, OsString>, folder: &Path) -> BT
     // Files in /tmp would outlive the trial, and parallel trials of one seed would generate the same random names for
     // them.
     variables.insert("TMPDIR".into(), folder.join(TEMPORARY).into());
-    // A Python run that compiles a module has a different heap than one that loads its bytecode, and buffered lines
-    // would get no accurate timestamp.
+    // Python must not write bytecode, or the next run would load it and have a different heap. Nor may it buffer its
+    // output, or lines would get late timestamps.
     for name in ["PYTHONDONTWRITEBYTECODE", "PYTHONUNBUFFERED"] {
         variables.entry(name.into()).or_insert_with(|| "1".into());
     }

@@ -1,5 +1,4 @@
-//! Replays the metadata log up to the point that a majority of the voters has synced. A record gets there before any
-//! broker acts on it.
+//! Replays the metadata log as far as a majority of the voters has synced it. No broker acts on a record before that.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -106,7 +105,7 @@ impl Metadata {
 
     /// Catches up with a node's copy of the log.
     pub fn read(&mut self, node: NodeId, folder: &Path, unsynced_bytes: u64) -> io::Result<Derived> {
-        // A single voter may raise its high watermark before its sync.
+        // Ignore unsynced bytes if there is only one voter, since it may raise its high watermark before it syncs.
         let is_alone = self.voters.len() == 1;
         let Some(log) = self.voters.get_mut(&node) else {
             return Ok(Vec::new());
@@ -295,8 +294,8 @@ impl Metadata {
             settings.config.segment_bytes = bytes.parse().ok()?;
         }
         let change = (key, value.map_or(ConfigChange::Delete, ConfigChange::Set));
-        // The node has accepted this config, so any version that accepts it will do. A config that no version knows is
-        // ignored, since no check depends on it.
+        // The real node has accepted this config, so parse it as any Kafka version that accepts it. A config that no
+        // version knows is ignored, since no check depends on it.
         let changes = [change];
         let apply = |version: &KafkaVersion| settings.clone().changed(*version, &changes, &self.topic_defaults).ok();
         if let Some(changed) = KafkaVersion::ALL.iter().find_map(apply) {

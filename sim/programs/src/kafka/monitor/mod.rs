@@ -48,8 +48,8 @@ pub struct Monitor {
     syncs: Syncs,
     metadata: Metadata,
     partitions: BTreeMap<TopicPartition, Partition>,
-    /// The partition stored in each folder. This is remembered because the folder's name may by now refer to a
-    /// recreated topic.
+    /// The partition stored in each folder. Looking it up by the folder's name would be wrong once the topic has been
+    /// recreated.
     folders: BTreeMap<Folder, TopicPartition>,
     groups: Groups,
     share_groups: ShareGroups,

@@ -1,7 +1,8 @@
 //! Tracks the replicas of one partition on real nodes.
 //!
 //! No file holds a leader's current high watermark, so this module tracks a lower bound. A batch counts as committed
-//! once a response says so, or once every replica has it and is in sync. No client can see a record before that.
+//! once a response says so, or once every replica has it and is in sync. A client sees a record only in a response, so
+//! the bound covers all that clients have seen.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -258,7 +259,7 @@ impl Partition {
         };
         let from = std::mem::replace(&mut replica.start, to);
         self.commit(node, to, out);
-        // The files do not reveal the real cause.
+        // The cause is a placeholder, since the files do not reveal why the records were deleted.
         let event = trace::LogStartRaised {
             partition: self.state.partition,
             from,

@@ -107,8 +107,8 @@ impl ShareGroups {
             let (kind, state) = match (key_type, record.value.map(Fields)) {
                 (SNAPSHOT, Some(value)) => {
                     let state = read_state(value, None)?;
-                    // A new state epoch means an initialization. The record does not say who requested it, but only a
-                    // group coordinator changes that epoch.
+                    // A new state epoch means that the group coordinator has initialized the share partition. The
+                    // record does not say so, but nothing else changes that epoch.
                     if self.epochs.insert(key, state.state_epoch) == Some(state.state_epoch) {
                         (ShareRecordKind::Snapshot, state)
                     } else {

@@ -45,7 +45,7 @@ impl Watcher {
     pub fn watch_node(&mut self, node: NodeId, directory: &Path) -> io::Result<()> {
         self.directories.retain(|_, (owner, _)| *owner != node);
         self.folders.retain(|_, (folder, _)| folder.node != node);
-        // Kafka renames a partition's folder before it deletes it.
+        // Watch renames to detect deletions, since Kafka renames a partition's folder before it deletes it.
         let flags = WatchFlags::CREATE | WatchFlags::MOVED_FROM;
         let descriptor = inotify::add_watch(&self.inotify, directory, flags).map_err(explain)?;
         self.directories.insert(descriptor, (node, directory.to_owned()));

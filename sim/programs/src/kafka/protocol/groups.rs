@@ -255,7 +255,7 @@ impl Translate for core::OffsetFetchRequest {
             unstable: Vec::new(),
             denied: Vec::new(),
         };
-        // The versions before and after 8 have the same fields in different types.
+        // A macro, because OffsetFetch has the same fields in different types before and since version 8.
         macro_rules! read {
             ($topic:ident) => {
                 for result in &$topic.partitions {

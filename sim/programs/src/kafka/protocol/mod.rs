@@ -174,7 +174,7 @@ impl Codec {
             return Ok((opaque(), frame));
         }
         if api == ApiKey::ApiVersions {
-            // Later versions differ only in their requests.
+            // Decode as the newest version that Trial knows. Later versions of ApiVersions have the same response.
             version = version.min(api.version().max_version);
             // An error response uses version 0, regardless of the request's version.
             if is_error_response(&frame) {

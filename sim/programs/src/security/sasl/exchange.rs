@@ -10,7 +10,7 @@ use crate::security::users::{Failure, User};
 /// The settings and users that logins are checked against.
 pub(crate) struct Policy {
     pub security: Security,
-    /// Old versions of librdkafka repeat their SCRAM nonce before the broker's, which Kafka 3.9 accepts.
+    /// Whether a SCRAM client may send its own nonce twice, as old librdkafka versions do. Kafka 3.9 accepts that.
     pub allows_nonce_prefix: bool,
     pub users: Arc<[User]>,
     pub entropy: Entropy,

@@ -1,4 +1,5 @@
-//! The frames of SaslHandshake and SaslAuthenticate. These requests have no arrays, so decoding reserves no memory.
+//! The frames of SaslHandshake and SaslAuthenticate. They have no arrays, so a forged count cannot make the decoder
+//! reserve memory.
 
 use bytes::Bytes;
 use kafka_protocol::messages::{ApiKey, RequestHeader, ResponseHeader, SaslAuthenticateRequest};
@@ -46,6 +47,6 @@ pub fn without_credentials(frame: Bytes) -> Bytes {
         emptied.extend_from_slice(if version < 2 { &[0; 4] } else { &[1, 0] });
         Some(emptied.into())
     });
-    // A malformed request stays malformed.
+    // If the request is malformed, keep only its API key, so that it has no credentials and is still malformed.
     emptied.unwrap_or_else(|| frame.slice(..2))
 }

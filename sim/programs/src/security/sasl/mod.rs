@@ -143,7 +143,7 @@ impl Sasl {
 
     /// Observes a broker response, including its size prefix.
     pub fn on_response(&mut self, response: &[u8]) {
-        // ApiVersions may be repeated only after an error, whose code follows the size and the correlation id.
+        // A successful ApiVersions may not be repeated. Its error code follows the size and the correlation id.
         if matches!(self.state, State::New) && response.get(8..10) == Some(&[0, 0]) {
             self.state = State::Handshake;
         }

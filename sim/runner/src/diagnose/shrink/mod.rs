@@ -198,7 +198,7 @@ struct Judge<'a> {
     symptom: Symptom,
     /// The original's `[failure]` section, if it names a specific finding.
     recorded: Option<&'a Failure>,
-    /// The event limit of a candidate. Removing a key may restore a default that costs much more.
+    /// The event limit of a candidate. Removing a key restores its default, which may cause many more events.
     max_events: u64,
     scope: Scope,
     control: Option<Control>,
@@ -258,7 +258,7 @@ impl Judge<'_> {
         if self.control.is_some_and(|control| control.apply(&scenario).is_none()) {
             return (None, 0);
         }
-        // With real programs, the control runs only on the final result.
+        // Trials of real programs are slow, so the control experiment (see `Control`) runs only on the final result.
         let control = self.control.filter(|_| !self.trials.executor.runs_programs());
         for (count, &seed) in (1..).zip(seeds) {
             let outcome = self.fails(&scenario, seed).filter(|of| of.events <= max_events);
@@ -292,7 +292,7 @@ impl Search<'_> {
             Scope::Timeline => (vec![edits::endings, edits::faults, edits::gaps], &[]),
             Scope::Removals => (vec![edits::faults], &[]),
         };
-        // Remove clients only if the control can show that the remaining ones suffice for the work.
+        // Remove clients only if each candidate must also pass without faults. That shows that enough clients remain.
         if self.judge.control == Some(Control::WithoutFaults) {
             coarse.push(edits::named);
         }
@@ -301,7 +301,7 @@ impl Search<'_> {
             let fine = fine.iter().map(|pass| (*pass, seeds.min(FINE_SEEDS)));
             self.repeat(&coarse.chain(fine).collect::<Vec<_>>());
         }
-        // Rounding comes last because it may add time. It may also make a fault unnecessary.
+        // Round last, because rounding may lengthen the trial. It may also make a fault unnecessary, so retry those.
         if self.judge.scope == Scope::Everything {
             self.repeat(&[(edits::roundings, FINE_SEEDS), (edits::faults, FINE_SEEDS)]);
         }

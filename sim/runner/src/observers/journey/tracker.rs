@@ -68,7 +68,8 @@ impl Tracker {
 impl Observer for Tracker {
     fn event(&mut self, at: At, node: NodeId, event: &Event) {
         self.names.observe(event);
-        // A log that keeps a prefix rebuilds its state next. Any other truncation dropped the whole log.
+        // A truncation that keeps part of the log is directly followed by `LogStateRebuilt`. Otherwise the whole log is
+        // gone.
         if let Some((context, start)) = self.truncation.take()
             && !matches!(event, Event::LogStateRebuilt(_))
         {

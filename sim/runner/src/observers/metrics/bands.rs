@@ -41,7 +41,7 @@ impl Bands {
         match event {
             Environment::Killed => self.begin(time, node, ActiveFault::Killed),
             Environment::PowerLost { .. } => self.begin(time, node, ActiveFault::PowerLost),
-            // A real program's power loss is first recorded as a kill.
+            // A real program's power loss is first recorded as a kill, so relabel that band.
             Environment::Disk(event) if matches!(**event, DiskEvent::PowerLost { .. }) => {
                 if let Some(since) = self.open.remove(&(node, ActiveFault::Killed)) {
                     self.begin(since, node, ActiveFault::PowerLost);

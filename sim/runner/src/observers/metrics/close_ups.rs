@@ -29,7 +29,7 @@ impl Series {
         for recovery in recoveries {
             let bands = self.faults.iter().chain(&self.operations.other_faults);
             let matching = bands.filter(|band| (band.from - recovery.at).abs() < 1.0);
-            // Ignore the length of a long fault, whose end has little to do with its start.
+            // Cover a short fault in full. For one that lasts a tenth of the trial or more, show only its start.
             let lengths = matching
                 .map(|band| band.to - band.from)
                 .filter(|lengths| *lengths < end / 10.0);
@@ -55,9 +55,11 @@ impl Series {
 
     fn close_up(&self, from: f64, until: f64) -> CloseUp {
         let exact = self.exact();
-        let mut close_up = CloseUp::default();
-        close_up.from = from.floor();
-        close_up.bucket_seconds = ((until - from) / BUCKETS as f64 * 2.0).ceil().max(1.0) / 2.0;
+        let mut close_up = CloseUp {
+            from: from.floor(),
+            bucket_seconds: ((until - from) / BUCKETS as f64 * 2.0).ceil().max(1.0) / 2.0,
+            ..CloseUp::default()
+        };
         let count = ((until - close_up.from) / close_up.bucket_seconds) as usize;
         let width = close_up.bucket_seconds;
         let edges = Vec::from_iter((0..=count).map(|edge| from_seconds(from.floor() + edge as f64 * width)));

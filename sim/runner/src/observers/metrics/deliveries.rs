@@ -31,8 +31,8 @@ type Read = (SimTime, (Offset, Option<Uid>));
 pub(super) type ByTopic = SortedMap<TopicId, Steps>;
 
 impl Distinct {
-    /// Counts a record unless it was seen before. A record without a uid always counts, as does one whose value merely
-    /// looks like it has a uid.
+    /// Counts a record unless it was seen before. A record without a uid always counts. So does one whose uid was never
+    /// sent, since its value then only looks like a uid.
     #[inline]
     pub fn add(&mut self, model: View<'_>, time: SimTime, record: &PolledRecord) {
         if record

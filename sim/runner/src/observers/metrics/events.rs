@@ -218,8 +218,8 @@ impl Gatherer {
         if let Some(program) = self.names.clients.get(&process) {
             let positions = &mut self.consumers.entry(*program).or_default().positions;
             let position = positions.entry(partition).or_insert_with(|| Steps::starting_at(from.0));
-            // The wire shows a rewind only in the response, which may already carry the whole backlog, so record the
-            // rewind just before it.
+            // On the wire, a rewind shows only in the next fetch response, which may also deliver the whole backlog.
+            // Record the rewind a nanosecond earlier, so that the backlog appears as lag.
             if from.0 < position.last() {
                 position.set(SimTime(time.0.saturating_sub(1)), from.0);
             }

@@ -1,6 +1,7 @@
 //! Tracks the gaps between a partition's writes, because a send may later turn out to have waited through one.
 //!
-//! After a failover, the first write may be a fresh send of one producer, while others have waited all along.
+//! After a failover, the first write may be a fresh send that hardly waited. The outage shows only later, when the
+//! sends of other producers, which waited throughout, complete.
 
 use sim_events::history::SimTime;
 

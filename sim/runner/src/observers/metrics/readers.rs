@@ -192,7 +192,7 @@ impl Readers<'_> {
         let mut originals = SortedSet::from_iter(self.names.topics.values().map(ToString::to_string));
         originals.extend(self.exact.written.keys().cloned());
         originals.retain(|topic| !is_derived(topic));
-        // The wire shows fetches, but not whether the records were processed.
+        // Ignore the readers' work, since the wire shows only fetches. Committed records count as useful instead.
         if conditions.is_from_wire {
             self.work.clear();
         }
@@ -214,8 +214,8 @@ impl Readers<'_> {
             }
         }
         for (topic, written) in &self.exact.written {
-            // Do not count a workers' input topic as useful just because it is unread: workers that never got a
-            // partition did no work.
+            // An unread topic's committed records count as useful, unless workers should have read them: workers that
+            // never got a partition did no work.
             let is_for_workers = !conditions.is_from_wire && conditions.input_topics.contains(topic);
             if originals.contains(topic) && !read_topics.contains(topic) && !is_for_workers {
                 self.exact.unread.push((topic.clone(), useful.len()));

@@ -137,8 +137,8 @@ fn by_positions(consumption: &Consumption, sends: &[Sent], end: SimTime) -> Read
     reader
 }
 
-/// Adds the records that a share group gave up on, which its start offset passes too. Only the times of giving up are
-/// known.
+/// Marks the records that a share group gave up on, which would look done because its start offset passes them too.
+/// Their due times are unknown, so the time of giving up is used.
 fn add_dead_letters(delays: &mut Delays, given_up: &Steps) {
     let mut previous = 0;
     for (time, total) in given_up.changes().filter(|(_, total)| *total > 0) {
@@ -175,11 +175,13 @@ fn downsampled(
         return None;
     }
     let bucket = |second: usize| (second / width).min(buckets - 1);
-    let mut series = DelaySeries::default();
-    series.group = group.cloned();
-    series.topic = topic.to_owned();
-    series.bucket_seconds = width as f64;
-    series.longest_ms = vec![None; buckets];
+    let mut series = DelaySeries {
+        group: group.cloned(),
+        topic: topic.to_owned(),
+        bucket_seconds: width as f64,
+        longest_ms: vec![None; buckets],
+        ..DelaySeries::default()
+    };
     for (index, second) in delays.seconds.iter().enumerate() {
         let longest = &mut series.longest_ms[bucket(index)];
         *longest = second.longest_delay.max(*longest);

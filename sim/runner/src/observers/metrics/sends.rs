@@ -171,8 +171,8 @@ impl TopicSends {
             Some(partition) => {
                 let outage = self.partitions.entry(partition).or_default();
                 self.longest_outage = self.longest_outage.max(outage.gaps.reveal(sent));
-                // Ignore a send that a later one has overtaken: it says nothing about the time since. The wire reports
-                // such a failure only when the trial ends.
+                // Ignore this failure if a later send has been written, since the partition has accepted writes
+                // meanwhile. The wire reports such a failure only when the trial ends.
                 if sent < outage.newest_written {
                     return;
                 }
@@ -199,7 +199,7 @@ impl TopicSends {
 impl Outage {
     /// Records a successful send. Returns when the outage began.
     fn end(&mut self, sent: SimTime, now: SimTime) -> SimTime {
-        // A delayed send shows that the outage continued after the last failure.
+        // If this send was slow too, the outage continued after the last failed send, so count both as one outage.
         let was_held_up = now.0 > sent.0 + SECOND / 2;
         let start = self.start(sent, if was_held_up { IDLE } else { 0 });
         self.last_write = now;

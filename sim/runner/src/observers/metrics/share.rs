@@ -140,13 +140,14 @@ impl ShareGroup {
         }
         let in_flight = Steps::sum(&in_flight);
         let acquired = Steps::sum(self.partitions.values().map(|partition| &partition.acquired_counts));
-        let mut share = ShareSeries::default();
-        share.group = name.to_owned();
-        share.in_flight = buckets.levels(&in_flight);
-        share.acquired = buckets.levels(&acquired);
-        share.redelivered = buckets.levels(&self.redelivered);
-        share.dead_letters = buckets.levels(&self.dead_letters);
-        share.dropped = buckets.levels(&self.dropped);
+        let share = ShareSeries {
+            group: name.to_owned(),
+            in_flight: buckets.levels(&in_flight),
+            acquired: buckets.levels(&acquired),
+            redelivered: buckets.levels(&self.redelivered),
+            dead_letters: buckets.levels(&self.dead_letters),
+            dropped: buckets.levels(&self.dropped),
+        };
         readers.exact.add(Quantity::InFlight, name, in_flight);
         share
     }
@@ -262,7 +263,8 @@ impl SharePartition {
 
     fn change_records(&mut self, time: SimTime, records: &RecordsChanged) {
         self.reach(time, records.last_offset.0 + 1);
-        // The lag already excludes markers, and aborted or removed records.
+        // `finished` is subtracted from the lag, so omit what the lag never counted: markers, aborted and removed
+        // records.
         let is_in_lag = !matches!(
             records.cause,
             RecordCause::Gap | RecordCause::Aborted | RecordCause::Compacted | RecordCause::LogStart

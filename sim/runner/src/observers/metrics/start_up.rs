@@ -35,8 +35,8 @@ impl Early {
         }
     }
 
-    /// The consumer latencies in `all`, without the records sent in the whole seconds before `from`. A distribution
-    /// that this would empty is left unchanged.
+    /// The consumer latencies in `all`, without the records sent in the whole seconds before `from`. A distribution is
+    /// left unchanged if it would otherwise become empty.
     pub fn steady(&self, all: &Latencies, from: f64) -> Latencies {
         let mut latencies = all.clone();
         latencies.retain(|span, _| ends_in_consumer(*span));

@@ -15,8 +15,8 @@ const LONGEST_LEAD: i128 = 5_000 * MILLISECOND as i128;
 pub(super) enum WallClock {
     /// The periods of a node's clock, in order.
     Simulated(Vec<ClockPeriod>),
-    /// The host's clock, in nanoseconds. `start` is read before the cluster boots, so the clock is ahead of the trial.
-    /// `lead` is the largest such offset that any record has shown.
+    /// The host's clock, in nanoseconds. `start` is read before the cluster boots, so the host's clock shows more than
+    /// `start` plus the trial's time. `lead` is the largest such excess that any record's timestamp has shown.
     Host { start: i128, lead: i128 },
 }
 

@@ -134,8 +134,8 @@ impl Recorder {
         }
     }
 
-    /// Removes unused client nodes. A user's program gets more of them than most programs open, and each logs a start
-    /// and a kill along with it.
+    /// Removes unused client nodes. Trial reserves more of them for a user's program than most programs open, and each
+    /// one would show a start and a kill whenever the program does.
     fn remove_spare_clients(&mut self) {
         let opened = self.items.iter().filter(|item| item.kind == Kind::Node);
         let opened = opened.filter(|item| !matches!(item.body, Body::Entry(What::Environment(_))));

@@ -49,7 +49,7 @@ fn trace_back(mut step: u64, observed: Observed<'_>, found: &mut BTreeSet<usize>
         };
         found.insert(index);
         step = message.sent.step;
-        // Stop at metadata, because the cause of a controller's write is many hops away.
+        // Stop at a message about the metadata log: whatever made the controller write to it is many hops further back.
         if observed.items[index].partition() == Some(TopicPartition::CLUSTER_METADATA) {
             return;
         }

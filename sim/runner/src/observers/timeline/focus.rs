@@ -268,7 +268,7 @@ impl<'a> Observed<'a> {
         };
         let first = self.items.partition_point(|item| seconds(item.at) < time);
         let end = self.items.partition_point(|item| seconds(item.at) <= time);
-        // The item of a request is its arrival.
+        // A witness gives the time at which a request was sent, but its item is at the time of its arrival.
         let is_sent = |item: &Item| {
             item.message()
                 .is_some_and(|message| message.sent == step.at && Some(message.to()) == to)

@@ -58,7 +58,7 @@ impl<K: Ord> Frames<K> {
         }
         let pinned = self.taken.iter().filter(|(_, is_pinned)| *is_pinned).count();
         if pinned > PINNED {
-            // Keep the newest pinned frame, since it may be the end of the trial.
+            // Unpin every second pinned frame, but not the newest, since that may be the end of the trial.
             let pinned = self.taken.iter_mut().rev().filter(|(_, is_pinned)| *is_pinned);
             for (_, is_pinned) in pinned.skip(1).step_by(2) {
                 *is_pinned = false;

@@ -2,7 +2,7 @@
 //!
 //! While the trial runs, a [`Recorder`] only copies what it observes, because which events matter is not known until
 //! the checks have finished. It then finds each finding's [`focus`], [`select`]s the events near it, and formats only
-//! those. Routine events are copied only while the [`routine_filter`] allows.
+//! those. Routine events (records, replication and messages) are copied only while the [`routine_filter`] allows.
 
 mod build;
 mod causality;
@@ -75,7 +75,7 @@ pub(crate) struct Recorder {
     in_flight: BTreeMap<usize, VecDeque<Box<Message>>>,
     /// The offset of the newest metadata record that any node has applied, and the step in which it was first applied.
     applied: Option<(Offset, u64)>,
-    /// The approximate size in bytes of the items added since the last thinning.
+    /// The approximate size in bytes of the items added since [`Recorder::thin`] last dropped some.
     weight: u64,
     max_weight: u64,
     /// When the cluster had started. Until then, refused connections and requests are routine.

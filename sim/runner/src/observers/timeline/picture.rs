@@ -338,8 +338,10 @@ impl PictureRecorder {
         self.markers.sort_by_key(|(time, ..)| *time);
 
         let node = |id: NodeId| names.node_index(id);
-        let mut picture = Picture::default();
-        picture.frames = self.frames.times().map(seconds).collect();
+        let mut picture = Picture {
+            frames: self.frames.times().map(seconds).collect(),
+            ..Picture::default()
+        };
         for (key, samples) in self.frames.samples() {
             let value = || match *key {
                 Key::Offset(what, owner, id) => {

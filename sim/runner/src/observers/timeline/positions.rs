@@ -12,8 +12,8 @@ type Offsets = Vec<(TopicPartition, Offset)>;
 #[derive(Default)]
 pub(super) struct Positions {
     offsets: IndexedMap<(NodeId, TopicPartition), Offset>,
-    /// The first client of each group to commit. The group's offsets are stored under that client, so that a rebalance
-    /// adds no samples.
+    /// The first client of each group to commit. All of the group's offsets are stored under that client, so that a
+    /// partition keeps one series when a rebalance moves it.
     first_committers: BTreeMap<GroupId, NodeId>,
     without_group: BTreeSet<NodeId>,
     /// The offsets in each producer's open transaction.

@@ -19,7 +19,7 @@ pub(super) const START_UP: Duration = Duration::from_secs(5);
 /// The bounds on the number of events recorded before and after each moment of interest. Within them, the number is a
 /// fiftieth of the trial's events.
 const MARGIN_EVENTS: RangeInclusive<u64> = 2_000..=20_000;
-/// If a fault spans more events than this, only its start and end are recorded. Thinning would drop the rest anyway.
+/// If a fault spans more events than this, only its start and end are recorded. The rest would be dropped anyway.
 const LONG_FAULT_EVENTS: u64 = 500_000;
 
 pub(super) struct RoutineFilter {

@@ -46,7 +46,7 @@ impl Transactions {
             });
             self.spans.len() - 1
         });
-        // A decision that was never replicated may be replaced by the next coordinator.
+        // Overwrite any earlier outcome: the next coordinator may replace a decision that was never replicated.
         outcome.clone_into(&mut self.spans[index].outcome);
     }
 

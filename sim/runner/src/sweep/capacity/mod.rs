@@ -30,8 +30,8 @@ const MIN_LOAD: Duration = Duration::from_secs(12);
 const CACHED: f64 = 0.05;
 /// A setting counts as the bottleneck if relaxing it lets the design sustain this multiple of a rate that was too high.
 const GAIN: f64 = 1.1;
-/// The utilisation at which a disk or a network card has no bandwidth left. With few records, noise would hide the
-/// backlog.
+/// The utilisation at which a disk or a network card has no bandwidth left. This is checked besides the backlog, whose
+/// growth would be lost in noise if there are few records.
 const FULL: f64 = 0.99;
 /// The utilisation from which a piece of hardware counts as the bottleneck.
 const BUSY: f64 = 0.85;
@@ -275,9 +275,10 @@ fn falls_behind(scenario: &Scenario, record: &RunRecord, window: &Window, lags: 
         );
         return Some((Problem::Producers, text));
     }
-    // Without a page cache, a disk's busy time includes its fsyncs, which fill all available time.
+    // Without a page cache, fsyncs keep a disk busy at any load, so judge it by the time spent waiting for writes.
     let has_cache = scenario.cluster.hardware.dirty_limit.is_some();
-    // Scale the threshold, because the usage also covers the time before the topics existed.
+    // Usage is averaged over time that includes the idle period before the topics existed, so lower `FULL` in
+    // proportion.
     let all = record.throughput.produced.iter().take(window.buckets.end).sum::<f64>() * record.bucket_seconds;
     let until = Duration::from_secs_f64(window.buckets.end as f64 * record.bucket_seconds);
     let loaded = (all / (offered(scenario, Duration::ZERO, until) * until.as_secs_f64())).min(1.0);
@@ -323,7 +324,7 @@ pub fn busiest(usage: &[NodeUsage]) -> (String, f64) {
 /// Like [`busiest`], and also returns the setting that sizes that hardware.
 fn busiest_part(usage: &[NodeUsage]) -> Option<(String, f64, Remedy)> {
     let parts = usage.iter().flat_map(|node| {
-        // A process that writes waits for its disk.
+        // A process cannot compute while it waits to write, so add both shares, and blame the larger.
         let process = node.cpu + node.writes;
         let process = if node.cpu >= node.writes {
             ("CPU", process, remedies::CORES)

@@ -45,8 +45,7 @@ pub(in crate::trial) struct InjectedFault<'a> {
     pub programs: Vec<&'a str>,
     /// The topics that had load which the fault could affect.
     pub topics: Vec<&'a str>,
-    /// Whether the fault hit a real program that was under HTTP request load. Such requests need not produce any
-    /// record.
+    /// Whether the fault hit a real program that was under HTTP load. That counts as load even if no record results.
     meets_requests: bool,
 }
 
@@ -122,7 +121,7 @@ pub(in crate::trial) fn injected<'a>(
         let is_real = |name: &&str| *name == Request::HOST || scenario.programs.iter().any(|one| one.name == *name);
         let [from, until] = [from, until].map(|time| time.since(SimTime::after(load.origin)).min(scenario.duration));
         let has_requests = (scenario.requests.iter()).any(|request| request.count_between(from, until) > 0.0);
-        // These faults fire only by matching a request, so they have met load by definition.
+        // These faults fire only when they match a request, so having fired proves that there was load.
         let hits_request =
             planned.fault.of_kind::<ExchangeFault>().is_some() || planned.fault.of_kind::<HttpError>().is_some();
         let meets_requests = !is_idle && (hits_request || has_requests && programs.iter().any(is_real));

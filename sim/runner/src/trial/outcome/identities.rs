@@ -39,10 +39,11 @@ pub struct Occurrence {
 
 /// Builds an [`IdentifiedFinding`] with only its identity and id set.
 pub fn identified(identity: Identity) -> IdentifiedFinding {
-    let mut about = IdentifiedFinding::default();
-    about.id = format!("{:08x}", xxh3_64(identity.to_string().as_bytes()) >> 32);
-    about.identity = identity;
-    about
+    IdentifiedFinding {
+        id: format!("{:08x}", xxh3_64(identity.to_string().as_bytes()) >> 32),
+        identity,
+        ..IdentifiedFinding::default()
+    }
 }
 
 impl Identities {
@@ -91,8 +92,8 @@ impl Outcome {
         let recorded = scenario.failure.as_ref().and_then(|failure| failure.finding.as_ref());
         let mut is_accepted = false;
         for Occurrence { about, .. } in &mut self.identities.all {
-            // A regression test must not accept the finding that it reproduces. With a `former_step`, that finding has
-            // two titles.
+            // A regression test must not accept the finding that it reproduces. A finding whose step was renamed could
+            // still be accepted under its other title, so skip it.
             if about.former_step.is_some() && recorded.is_some_and(|title| about.has_title(title)) {
                 continue;
             }
@@ -100,7 +101,7 @@ impl Outcome {
             is_accepted |= about.known.is_some() && headline.as_ref() == Some(&about.id);
         }
         if is_accepted {
-            // An accepted crash or stall leaves work undone, and so unchecked.
+            // An accepted crash or stall may keep requirements from being checked, so let other trials decide them.
             self.details.requirements.leave_to_other_trials();
             self.identities.focus = None;
             match self.identities.headline().map(|one| one.about.identity.to_string()) {
@@ -108,17 +109,19 @@ impl Outcome {
                 None => self.judge_the_rest(scenario),
             }
         }
-        let mut identity = Identity::default();
-        identity.check = self.judgement.word.to_string();
-        identity.step = match self.judgement.failure() {
-            Some(Signature::Inconclusive(reason)) => without_numbers(reason),
-            Some(signature) if matches!(signature, Signature::Count(..)) || signature.verdict() == Word::Missed => {
-                // The signature names only the first missed limit. List them all, so that accepting one does not hide
-                // the others.
-                let all = misses(scenario, self.limit_inputs(), self.identities.undecided.is_none());
-                Vec::from_iter(all.iter().map(|(signature, _)| signature.to_string())).join(", ")
-            }
-            _ => return,
+        let identity = Identity {
+            check: self.judgement.word.to_string(),
+            step: match self.judgement.failure() {
+                Some(Signature::Inconclusive(reason)) => without_numbers(reason),
+                Some(signature) if matches!(signature, Signature::Count(..)) || signature.verdict() == Word::Missed => {
+                    // The signature names only the first missed limit. List them all, so that accepting one does not hide
+                    // the others.
+                    let all = misses(scenario, self.limit_inputs(), self.identities.undecided.is_none());
+                    Vec::from_iter(all.iter().map(|(signature, _)| signature.to_string())).join(", ")
+                }
+                _ => return,
+            },
+            ..Identity::default()
         };
         let mut about = identified(identity);
         about.signature = self.judgement.signature.clone().unwrap_or_default();
@@ -156,7 +159,8 @@ impl Outcome {
     }
 }
 
-/// Removes numbers and instance suffixes from a reason, because limits and instances differ between derived trials.
+/// Removes numbers and instance suffixes from a reason, so that it is the same in trials with other limits or
+/// instances.
 fn without_numbers(reason: &str) -> String {
     let words = reason.split(' ').map(|word| match word.rsplit_once('/') {
         _ if word.starts_with(|letter: char| letter.is_ascii_digit()) => "N",

@@ -285,7 +285,7 @@ pub(super) fn skipped_at_late_start(start: &Start<'_>, counts: &RecordCounts) ->
 }
 
 fn skipped_by_late_groups(scenario: &Scenario, counts: &RecordCounts) -> u64 {
-    // Several `[[workers]]` tables can share a group.
+    // Several `[[workers]]` tables can share a group. Count it once, and only if all of them start late.
     let mut by_group = BTreeMap::new();
     for start in scenario.starts() {
         let records = by_group.entry(start.group.unwrap_or(start.name)).or_insert(u64::MAX);

@@ -129,7 +129,8 @@ impl PendingHarm<'_> {
         ))
     }
 
-    /// A classic group reads new partitions only after its leader has refreshed its metadata.
+    /// Returns a reason if a classic group may not have seen new partitions yet, since its leader's metadata is too
+    /// old.
     fn undiscovered_partitions(&self, limit: &Limit, start: &Start<'_>) -> Option<String> {
         let config = start.config;
         let age = millis(config.metadata_max_age_ms);
@@ -187,7 +188,7 @@ impl PendingHarm<'_> {
         let config = self.final_config(topic);
         let by_size = config.retention_bytes.get().map(time_for);
         let kept = config.retention_ms.get().map(millis).into_iter().chain(by_size).min()?;
-        // Retention deletes only closed segments while records arrive.
+        // While records keep arriving, retention cannot delete a segment until it has been rolled.
         let rolls_after = millis(config.segment_ms).min(time_for(config.segment_bytes));
         if !config.cleanup_policy.deletes() {
             return None;
@@ -276,7 +277,8 @@ impl PendingHarm<'_> {
         })
     }
 
-    /// The controller checks only periodically whether unclean election has been enabled for a leaderless partition.
+    /// Returns a reason if an unclean election may still be due, since the controller looks for those only
+    /// periodically.
     fn unclean_election(&self, limit: &Limit, topic: &Topic) -> Option<String> {
         let interval = millis(self.scenario.cluster.config.unclean_leader_election_interval_ms);
         let is_enabled = |config: &TopicConfig| config.unclean_leader_election_enable;
@@ -322,7 +324,8 @@ impl PendingHarm<'_> {
                 .iter()
                 .flat_map(|(_, target)| target.each())
                 .find(|one| is_worker(one))?;
-            // A killed worker repeats the same records, whether it restarts or another takes over.
+            // Eviction adds no repeats for a killed worker: its records are repeated whether it restarts or is
+            // replaced.
             let ((setting, timeout), can_repeat) = match fault.entry().key.name {
                 "kill" | "power_loss" => (session, false),
                 "pause" | "partition" | "one_way" => (session, true),

@@ -1,7 +1,7 @@
 //! Reconciles `[described]` with a file whose brokers, topics or groups were edited after the import.
 //!
 //! Such an edit is not an error. An entry that no longer fits is removed and listed in `not_checked`. Afterwards each
-//! `like` resolves, each broker exists, and each topic's lists agree with its replicas.
+//! `like` names a simulated topic or group, each broker exists, and each topic's lists agree with its replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -10,7 +10,7 @@ pub use values::{NamedValue, VALUES};
 /// Every section, with parents before their nested sections.
 pub fn sections() -> Vec<&'static Section> {
     fn add(section: &'static Section, found: &mut Vec<&'static Section>) {
-        // `scaleUp` and `scaleDown` share their policies.
+        // Skip a section that was already reached: `scaleUp` and `scaleDown` share one section for their policies.
         if found.iter().any(|known| known.name == section.name) {
             return;
         }

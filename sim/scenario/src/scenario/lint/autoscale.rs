@@ -20,8 +20,8 @@ impl Lint<'_> {
                 self.add(&format!("{path}.type"), message, "give the trigger a `topic`");
                 continue;
             }
-            // KEDA caps the workers at the partition count of the topics that it watches. Without the cap, they can use
-            // all subscribed partitions.
+            // KEDA caps the workers at the partition count of the topics that it watches. `allowIdleConsumers` lifts
+            // that cap, and the useful limit is then the partition count of all subscribed topics.
             let (topics, consequence) = match autoscale.allow_idle_consumers {
                 true => (Vec::from_iter(workers.subscription()), "further workers are idle"),
                 false => (Vec::from_iter(workers.scaled_topics()), "KEDA asks for no more workers"),

@@ -122,7 +122,8 @@ impl<'a> Lint<'a> {
                     Some(_) => temporary = temporary.max(bytes),
                 }
             }
-            // Producers that stop need not be active at the same time as the others.
+            // Producers with a `stop` may never overlap with those without one, so add their bytes up only if all have
+            // stopped within `stretch`.
             let last_stop = writers.iter().filter_map(|group| group.stop).max();
             match last_stop.is_none_or(|stop| stop.as_secs_f64() <= stretch) {
                 true => total,
@@ -133,7 +134,7 @@ impl<'a> Lint<'a> {
         let is_spread = keys.is_none_or(|keys| keys >= 20 * u64::from(topic.partitions))
             && writers.iter().all(|group| group.hottest_share() < 0.5);
         let partitions = if is_spread { f64::from(topic.partitions) } else { 1.0 };
-        // Neither retention nor compaction frees part of a segment. On average the oldest one is half expired.
+        // Neither retention nor compaction frees part of a segment, so on average half a segment more is kept.
         let segments = sent_in(roll_time(config).as_secs_f64()).min(config.segment_bytes as f64 * partitions);
         let retained = match config.cleanup_policy.compacts() {
             true => 0.0,

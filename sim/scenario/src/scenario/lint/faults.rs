@@ -80,7 +80,7 @@ impl<'a> Lint<'a> {
         self.add("cluster.config.offsets.topic.replication.factor", message, hint);
     }
 
-    /// Warns if a topic that needs all of its replicas rejects writes for longer than sends wait.
+    /// Warns if an outage makes a topic that needs all of its replicas reject writes for longer than producers retry.
     fn write_outage(&mut self, path: &str, planned: &PlannedFault, target: &Target) {
         let scenario = self.scenario;
         if planned.timing != FaultTiming::default() || self.expects_failed_sends() {

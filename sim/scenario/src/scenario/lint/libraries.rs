@@ -35,7 +35,8 @@ impl Lint<'_> {
                 }
                 let (path, writer) = (format!("producers.{index}.config"), (&*group.name, &group.config));
                 let (difference, hint) = if group.config.partitioner_ignore_keys {
-                    // Only kafka-go ignores keys by default. With other libraries, the file asked for it.
+                    // Warn only for kafka-go, which ignores keys by default. With other libraries, the scenario chose
+                    // to.
                     if group.config.trial_client != Library::KafkaGo {
                         continue;
                     }

@@ -39,8 +39,8 @@ impl<'a> Lint<'a> {
         }
     }
 
-    /// Warns if keyless records load one member at a time, so that lag rises and falls although the group has spare
-    /// capacity.
+    /// Warns if the sticky partitioner sends keyless records to one group member at a time, so that lag rises and falls
+    /// although the group has spare capacity.
     pub(super) fn uneven_load(&mut self) {
         /// A backlog that drains in fewer seconds than this is not worth a warning.
         const NOTICEABLE: f64 = 3.0;

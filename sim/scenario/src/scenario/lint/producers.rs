@@ -92,7 +92,7 @@ impl Lint<'_> {
                     show_count(limit)
                 )
             });
-        // The broker checks a batch as it arrives, so only the producer's own compression helps.
+        // The broker checks the size before it recompresses a batch, so only the producer's own compression helps.
         let is_too_large = |topic: &&Topic| {
             config.compression_type == Compression::None && size > topic.config.max_message_bytes.into()
         };

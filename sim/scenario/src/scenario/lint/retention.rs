@@ -17,7 +17,7 @@ const MAX_PER_HEADER: u32 = 40;
 impl Lint<'_> {
     pub(super) fn retention(&mut self) {
         for (index, topic) in self.scenario.topics.iter().enumerate() {
-            // Segments roll and expire by the timestamps of their records.
+            // Segments roll and expire by record timestamps, so skip topics whose timestamps cannot be predicted.
             if self.scenario.is_output(topic) || self.has_skewed_timestamps(topic) {
                 continue;
             }
@@ -149,7 +149,7 @@ impl Lint<'_> {
             return;
         };
         let expiry = first_send.saturating_add(retention);
-        // A broker that restarts checks again after its initial delay.
+        // Do not warn if there are faults: a restarted broker runs an extra retention check after its initial delay.
         if expiry >= scenario.duration || self.has_faults() || self.retention_check_after(expiry).is_some() {
             return;
         }

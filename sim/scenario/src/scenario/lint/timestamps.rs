@@ -139,7 +139,7 @@ impl Lint<'_> {
                 Target::All => None,
                 _ => continue,
             };
-            // Another wrong clock at either end may cancel this one.
+            // Another clock fault on the producer or the leader may cancel this skew.
             let may_cancel = |&(other_index, other, _, other_target): &(usize, &PlannedFault, &Clock, &Target)| {
                 let is_unrelated = match other_target {
                     Target::Client(name) => match &client {

@@ -68,8 +68,8 @@ impl<'a> Lint<'a> {
             false => (1..=other.count).filter(|it| other.start_of(*it) <= now).count() as u32,
         };
         let tables = scenario.workers.iter().filter(|other| other.group == group.group);
-        // Ignore members with other topics, which may get partitions there, and members that stop, which hand theirs
-        // over.
+        // Count only members that compete for these partitions. A member with further topics may get partitions of
+        // those topics instead, and a member that stops gives its partitions up.
         let competes = |other: &&WorkerGroup| {
             let is_shared = |name| group.subscription().any(|subscribed| subscribed == name);
             other.subscription().all(is_shared) && (other.stop.is_none() || other.name == group.name)
@@ -77,7 +77,7 @@ impl<'a> Lint<'a> {
         let members: u32 = tables.clone().filter(competes).map(running).sum();
         let partitions: u32 = reader.topics.iter().map(|it| scenario.max_partitions(it)).sum();
         let path = format!("{}.count", reader.path);
-        // A scenario that requires a lag shows the idle members on purpose.
+        // If a measure requires some lag, the scenario has idle members on purpose.
         if members > partitions && !self.requires(Quantity::Lag) {
             let idle = members - partitions;
             let message = format!("{idle} of {members} members of `{}` have no partition", group.group);

@@ -83,7 +83,8 @@ fn notes_of(sample: &Sample, scenario: &Scenario, marks: &Spans) -> Vec<Note> {
     let mut add = |level, problems: Vec<Problem>| {
         notes.extend(problems.into_iter().map(|problem| Note { level, problem }));
     };
-    // An author who draws many values, or uses another form of draw, knows that a list means a random choice.
+    // A list given to a single-valued key means a random choice. Assume that the author knows this if the file draws
+    // many values, or also uses another form of draw.
     let is_deliberate = sample.is_swarm() || sample.drawn.iter().any(|key| !key.is_bare_list);
     let is_in_doubt = |key: &&DrawnKey| key.is_bare_list && (!is_deliberate || key.path.ends_with(".topic"));
     add(

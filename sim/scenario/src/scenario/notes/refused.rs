@@ -168,7 +168,8 @@ impl Refused<'_> {
 
     fn broker(&mut self, config: &BrokerConfig) {
         self.values(Kind::Broker, CLUSTER, config);
-        // A broker starts with any value, but the controller validates it as the topic's `segment.bytes`.
+        // A broker starts with any value of these settings, but the controller later validates it as the internal
+        // topic's `segment.bytes`.
         for (key, bytes) in [
             ("offsets.topic.segment.bytes", config.offsets_topic_segment_bytes),
             (

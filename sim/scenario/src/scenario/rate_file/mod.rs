@@ -24,7 +24,7 @@ use crate::toml_file::writer::{text, texts};
 
 /// The maximum file size.
 pub const MAX_BYTES: u64 = 8 << 20;
-/// The maximum number of rate steps made from a file. A plot has fewer intervals than this.
+/// The maximum number of rate steps made from a file. A plot could not show more, since it has fewer time intervals.
 const MAX_STEPS: usize = 500;
 
 const ALL: &str = "all";

@@ -110,8 +110,9 @@ fn sorted(times: impl Iterator<Item = f64>) -> Vec<f64> {
 
 /// The time at which each value of a series stops applying. `reported` has the times of all values in the file.
 ///
-/// A gap counts as a monitoring failure if it is one sample long, or if no series reports during it. Otherwise the
-/// series has stopped, as when its host is replaced, and holding its value would count the traffic twice.
+/// A series keeps its last value across a gap that is one sample long, or during which no series reports, since
+/// monitoring has probably failed. Any other gap means that the series has stopped, as when its host is replaced.
+/// Keeping its value would then count the traffic twice.
 fn ends(cells: &[Cell<'_>], reported: &[f64]) -> Vec<f64> {
     let mut intervals = Vec::from_iter(cells.windows(2).map(|pair| pair[1].time - pair[0].time));
     intervals.sort_by(f64::total_cmp);
@@ -119,7 +120,7 @@ fn ends(cells: &[Cell<'_>], reported: &[f64]) -> Vec<f64> {
         .get(intervals.len().saturating_sub(1) / 2)
         .copied()
         .unwrap_or(0.0);
-    // Samples are not taken exactly on time.
+    // A sample covers this much time on either side, because samples are not taken exactly on schedule.
     let reach = 0.75 * usual;
     let reported_before = |time: f64| reported.partition_point(|other| *other < time);
     let end = |(index, cell): (usize, &Cell<'_>)| {

@@ -62,7 +62,8 @@ impl TimeColumn {
         let width = rows.iter().map(Row::width).max()?.min(MAX_COLUMNS);
         let mostly = |column: usize, predicate: &dyn Fn(&str) -> bool| {
             let cells = rows.iter().map(|row| row.cell(column));
-            // Titles and headers may outnumber the rows of a short file, but few of them begin with a digit.
+            // Count only mismatches that begin with a digit. Otherwise titles and headers could outvote a short file's
+            // rows.
             let others = cells
                 .clone()
                 .filter(|cell| cell.starts_with(|c: char| c.is_ascii_digit()) && !predicate(cell));

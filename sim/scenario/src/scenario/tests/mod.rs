@@ -139,7 +139,7 @@ fn the_defaults_are_those_that_explain_shows() {
                 "topics" => format!("{TOPIC}{line}"),
                 _ => format!("{TOPIC}{header}\n{line}"),
             };
-            // An explicit `settle` is a hard limit, even if it equals the default.
+            // Stating `settle` makes it a hard limit, which turns off `wait_for_timers`, even if it equals the default.
             let mut expected = plain.clone();
             expected.wait_for_timers = key.name != "settle";
             assert_eq!(read(&text), expected, "{line} in `{name}`");

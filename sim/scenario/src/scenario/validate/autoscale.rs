@@ -84,7 +84,7 @@ impl Validator<'_> {
         }
         let limited = ("limitToPartitionsWithLag", autoscale.limit_to_partitions_with_lag);
         let idle = ("allowIdleConsumers", autoscale.allow_idle_consumers);
-        // KEDA's `apache-kafka` trigger allows this key in any combination, so it counts as unset there.
+        // KEDA's `apache-kafka` trigger allows this key with any other, so treat it as unset in the checks below.
         let even = (
             "ensureEvenDistributionOfPartitions",
             autoscale.ensure_even_distribution && !autoscale.is_apache_kafka(),

@@ -32,7 +32,7 @@ impl Validator<'_> {
 
     fn group_config(&mut self, path: &str, group: &GroupSettings) {
         let broker = &self.scenario.cluster.config;
-        // `Self::version` has already rejected the whole table.
+        // This Kafka version has no group configs, and `Self::version` has already rejected `[[groups]]`.
         if !broker.version.has(Difference::ConsumerProtocol) {
             return;
         }

@@ -9,7 +9,7 @@ const MAX_BURSTS: u64 = 100_000;
 const MAX_BURST_ENTRIES: usize = 100;
 
 impl Validator<'_> {
-    /// Returns whether the rates are valid, which counting the records requires.
+    /// Validates the rates, and returns whether they are valid. Records can be counted only if they are.
     pub(super) fn rates(&mut self) -> bool {
         let before = self.found.len();
         for (index, group) in self.scenario.producers.iter().enumerate() {

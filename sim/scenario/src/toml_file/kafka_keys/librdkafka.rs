@@ -21,7 +21,7 @@ const RENAMED: &[(&str, &str)] = &[
     ("queue.buffering.max.messages", "trial.queue.records"),
     ("queue.buffering.max.ms", "linger.ms"),
     ("request.required.acks", "acks"),
-    // librdkafka only passes this timeout to the broker, and does not enforce it itself.
+    // librdkafka only passes its `request.timeout.ms` to the broker. Unlike Java, it does not time requests out by it.
     ("request.timeout.ms", "trial.produce.timeout.ms"),
     ("socket.receive.buffer.bytes", "receive.buffer.bytes"),
     ("socket.send.buffer.bytes", "send.buffer.bytes"),

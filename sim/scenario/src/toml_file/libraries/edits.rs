@@ -1,4 +1,4 @@
-//! Changes to a producer's settings that depend on each other. Each also changes what it would conflict with.
+//! Setters for producer settings that depend on each other. Each also adjusts the settings that would conflict.
 
 use broker_core::config::{AcksSetting, Library, ProducerConfig};
 

@@ -22,8 +22,8 @@ pub fn to_native<T: KafkaSettings>(config: &T, key: &str) -> Option<NativeSettin
         return Some((kind.setting(key)?.key, table.get(key)?.clone()));
     }
     let name = row_of(kind, library, key)?.name?;
-    // If two rows share a name, the later one wins where it applies. For example, a partitioner that ignores keys has
-    // no hash function.
+    // One native setting may map to several Java settings, with a row for each. Use the last row that can express the
+    // config. For example, if a partitioner ignores keys, the row for its hash function is irrelevant.
     let mut same_name = rows(kind, library).iter().rev().filter(|row| row.name == Some(name));
     same_name.find_map(|row| {
         let mut java = table.get(row.key()?)?.clone();
@@ -79,7 +79,7 @@ pub(super) fn put(settings: &mut Vec<NativeSetting>, setting: NativeSetting) {
     }
 }
 
-/// Removes each setting for which `is_enough` accepts the remaining ones.
+/// Removes each setting without which the remaining settings still satisfy `is_enough`.
 pub(super) fn remove_redundant(settings: &mut Vec<NativeSetting>, is_enough: impl Fn(&[NativeSetting]) -> bool) {
     for index in (0..settings.len()).rev() {
         let setting = settings.remove(index);

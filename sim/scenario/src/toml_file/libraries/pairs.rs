@@ -34,7 +34,8 @@ pub(crate) fn refusals_of_table<'a>(
                 let is_idempotent = config["enable.idempotence"] == Value::Boolean(true);
                 (is_idempotent && value != 1).then(|| "remove it, or set `DisableIdempotentWrite = true`".to_owned())
             }
-            // kafka-go's `Reader` compares `MinBytes` with `MaxBytes` before it applies their defaults.
+            // kafka-go's `Reader` rejects `MinBytes` above `MaxBytes`, and an unset `MaxBytes` counts as 0 in that
+            // check.
             (Library::KafkaGo, "fetch.min.bytes") => (value > 0 && !is_given("max.partition.fetch.bytes"))
                 .then(|| format!("set `MaxBytes` too, to at least {value}")),
             (Library::FranzGo, "metadata.max.age.ms") if !config.contains_key("trial.metadata.backoff.ms") => {

@@ -34,7 +34,6 @@ pub struct Notes {
 }
 
 impl Notes {
-    /// Records a problem.
     pub fn problem(&self, problem: Problem) {
         self.problems.borrow_mut().push(problem);
     }

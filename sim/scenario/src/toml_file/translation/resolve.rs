@@ -104,7 +104,6 @@ impl Client<'_> {
         }
     }
 
-    /// Caps the setting `key` at `max`.
     fn cap(&mut self, key: &str, max: i64) {
         self.set(key, self.number(key).min(max));
     }
@@ -117,7 +116,7 @@ impl Client<'_> {
         // keys are ignored.
         let mut same_name = rows.iter().filter(|other| row.name.is_some() && other.name == row.name);
         let is_replaced = same_name.any(|other| other.key().is_some_and(|key| self.is_given(key)));
-        // A transactional worker reads committed records, whatever its library.
+        // Keep the `read_committed` that a transactional worker already has, whatever its library's default is.
         let is_implied = key == "isolation.level" && self.text(key) == Some("read_committed");
         if let Some(value) = row.read(default).filter(|_| !is_replaced && !is_implied) {
             self.set(key, value);
@@ -125,8 +124,8 @@ impl Client<'_> {
     }
 
     fn follow_other_settings(&mut self, rows: &[Row]) {
-        // Iterate in reverse: the rows that all libraries share come first, and may copy a setting that itself copies
-        // another.
+        // Iterate in reverse, so that a library's own rows are resolved first. The rows that all libraries share are
+        // earlier in the list, and may copy a setting that is itself a copy.
         for row in rows.iter().rev() {
             let Some(key) = row.key() else { continue };
             if let Some(followed) = row.follows {
@@ -139,7 +138,8 @@ impl Client<'_> {
         }
     }
 
-    /// librdkafka refreshes its metadata after the shorter of two intervals.
+    /// librdkafka refreshes its metadata after the shorter of `metadata.max.age.ms` and
+    /// `topic.metadata.refresh.interval.ms`. Both map to Java's `metadata.max.age.ms`.
     fn limit_metadata_age(&mut self) {
         const REFRESH_INTERVAL: i64 = 300_000;
         let ages = self.given.iter().filter(|setting| setting.key == METADATA_AGE);
@@ -151,7 +151,7 @@ impl Client<'_> {
         }
     }
 
-    /// librdkafka's default assignors only apply to the classic protocol.
+    /// librdkafka's default assignors only apply to the classic protocol, so use Java's with the consumer protocol.
     fn derive_assignors(&mut self) {
         if self.text("group.protocol") == Some("consumer") {
             self.set_unless_given("partition.assignment.strategy", vec!["range", "cooperative-sticky"]);
@@ -204,7 +204,7 @@ impl Client<'_> {
             Library::Librdkafka => self.set_unless_given(IN_FLIGHT, 5),
             // franz-go's limit on requests in flight only applies to non-idempotent producers.
             Library::FranzGo if self.number(IN_FLIGHT) == 1 => self.set(IN_FLIGHT, 5),
-            // KafkaJS holds a lock on the broker for each request.
+            // KafkaJS holds a per-broker lock during each request, so only one is in flight.
             Library::KafkaJs => self.set(IN_FLIGHT, 1),
             Library::Java2 => self.set_unless_given(ACKS, "all"),
             Library::KafkaPython2 => {

@@ -54,7 +54,7 @@ pub(super) enum Content {
         precision: usize,
         scale: usize,
     },
-    /// A duration or a big decimal, which is never text.
+    /// A duration or a big decimal. Its bytes are never treated as text.
     Binary,
 }
 

@@ -44,7 +44,7 @@ impl Protobuf {
         let describe = |error: &protox::Error| format!("{error:?}").replacen(&format!("{ROOT}:"), "line ", 1);
         let file = compile(false).or_else(|strict| {
             compile(true).map_err(|error| {
-                // A missing import is the likely cause of an unknown type.
+                // Lenient mode drops a missing import, and then fails on its types, so report the import too.
                 if strict.is_file_not_found() {
                     format!("{}; {}", describe(&error), describe(&strict))
                 } else {

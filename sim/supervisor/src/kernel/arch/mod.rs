@@ -87,8 +87,8 @@ fn register_bytes(tid: pid_t, set: i32) -> Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// The address of the data page that `vdso.s` reads. The offset suffices because no kernel has pages larger than 64
-/// KiB.
+/// The address of the data page that `vdso.s` reads. It is 64 KiB after the vDSO, so that the two are on separate pages
+/// with any kernel's page size.
 pub const PAGE_ADDRESS: u64 = VDSO.address + (64 << 10);
 const VDSO_CODE_SIZE: usize = 512;
 

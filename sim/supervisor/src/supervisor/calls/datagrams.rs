@@ -15,7 +15,7 @@ use crate::supervisor::Supervisor;
 use crate::supervisor::call::{Call, Step};
 use crate::supervisor::refusals::UNREACHABLE;
 
-/// Under `AI_ADDRCONFIG`, musl resolves no name unless a UDP socket can connect to this address.
+/// Under `AI_ADDRCONFIG`, musl resolves no name unless a UDP socket can connect to this address, so that is allowed.
 const IPV4_PROBE: SocketAddr = SocketAddr::V4(SocketAddrV4::new(Ipv4Addr::LOCALHOST, u16::MAX));
 
 pub(super) fn connect(

@@ -149,8 +149,8 @@ pub(super) fn write(
         let count = supervisor.make(call, call.args)?;
         return supervisor.finish_write(call, Some(prepared), count);
     }
-    // Log the write without checking its result. Writes are frequent, and undoing a failed one changes nothing, so a
-    // second stop is not worth its cost.
+    // Log the write without waiting for its result, which would cost a second ptrace stop for every write. If the write
+    // fails, undoing it later changes nothing.
     supervisor.finish_edit(call, prepared.edit);
     Ok(Step::Pass)
 }

@@ -76,7 +76,7 @@ pub(super) fn remove(supervisor: &mut Supervisor, call: &mut Call, entry: At) ->
 pub(super) fn rename(supervisor: &mut Supervisor, call: &mut Call, old: At, new: At, flags: u32) -> Result<Step> {
     let from = location(supervisor, call, old);
     let to = location(supervisor, call, new);
-    // A move into or out of the disk is final, since undoing it would change a folder outside the disk.
+    // A power loss never undoes a move into or out of the disk, since that would change a folder outside the disk.
     let is_final = from.is_none() || to.is_none() || flags & !libc::RENAME_NOREPLACE != 0;
     let operation = match (from, to) {
         (Some(from), Some(to)) => (inode(&from) != inode(&to)).then_some(NameOp::Rename(from, to)),

@@ -3,8 +3,8 @@
 //! The kernel stamps files with the real time. The supervisor records the virtual time of each change, and `stat` shows
 //! that instead. It does not see changes made through a mapping, or changes of the owner or of extended attributes.
 //!
-//! In a container, `stat` also shows the recorded owner. A file without one appears to belong to the calling thread's
-//! user.
+//! In a container, `stat` also shows the owner that the supervisor has recorded. A file without a recorded owner
+//! appears to belong to the calling thread's user.
 
 use std::collections::BTreeMap;
 use std::io;

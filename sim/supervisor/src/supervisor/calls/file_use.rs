@@ -1,5 +1,5 @@
-//! Tracks which programs keep data in files. A data store that does can be killed without losing what it has
-//! acknowledged.
+//! Tracks which programs keep data in files. A data store that keeps its data in files can be killed without losing
+//! what it has acknowledged.
 
 use std::collections::BTreeSet;
 use std::os::fd::OwnedFd;

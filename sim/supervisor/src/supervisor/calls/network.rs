@@ -60,7 +60,7 @@ pub(super) fn socket(
 ) -> Result<Step> {
     const TYPE_MASK: i32 = 0xf;
     match (domain.value, kind & TYPE_MASK) {
-        // `su` and `useradd` only skip auditing if the kernel does not support it.
+        // Pretend that the kernel has no auditing, which is the only case in which `su` and `useradd` skip it.
         (libc::AF_NETLINK, _) if protocol.value == libc::NETLINK_AUDIT && supervisor.credentials(call).is_some() => {
             Err(Errno::PROTONOSUPPORT)
         }

@@ -18,8 +18,8 @@ use crate::supervisor::waits::Wake;
 const MAX_DESCRIPTORS: usize = 1 << 20;
 /// A thread counts as spinning after this many consecutive zero-timeout polls that find nothing.
 const SPIN_THRESHOLD: u32 = 4;
-/// A 1 ms timer's period doubles each time it has fired this many times in a row without any effect. The event loop's
-/// other timers are then late by at most a quarter, so a handler that sleeps keeps roughly its speed.
+/// In [`tick_delay`], a 1 ms timer's period doubles each time it has fired this many times in a row without any effect.
+/// The event loop's other timers are then at most 25 % late, so a handler that sleeps keeps roughly its speed.
 const TICKS_PER_DOUBLING: u32 = 4;
 
 pub(super) fn epoll_pwait2(
@@ -63,8 +63,9 @@ pub(super) fn epoll_wait(
     Ok(if has_timed_out { Step::Return(0) } else { Step::Pass })
 }
 
-/// The actual length of a 1 ms wait in a warm trial, one that uses snapshots. KafkaJS rearms such a timer forever,
-/// which would dominate its cost. Trials without snapshots keep exact timers, so no finding depends on a late one.
+/// The actual length of a 1 ms wait in a warm trial, one that uses snapshots. It grows because KafkaJS rearms a 1 ms
+/// timer forever, which would dominate the trial's CPU time. Trials without snapshots keep exact timers, so no finding
+/// depends on a late one.
 fn tick_delay(idle_ticks: u32) -> Nanos {
     MILLISECOND << (idle_ticks / TICKS_PER_DOUBLING).min(5)
 }
@@ -234,7 +235,7 @@ fn finish(supervisor: &mut Supervisor, call: &mut Call, timeout: Ptr<impl Time>)
     if reason == Wake::TimedOut {
         return match timeout.write(call.tracee(), &Time::from_nanos(0)) {
             Ok(()) => Ok(Step::Pass),
-            // The timeout is in read-only memory.
+            // The timeout is read-only and cannot be zeroed, so the kernel would really wait. Report the timeout here.
             Err(_) => Ok(Step::Return(0)),
         };
     }

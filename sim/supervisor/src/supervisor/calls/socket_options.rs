@@ -57,7 +57,7 @@ pub(super) fn get(
         },
         // Return exactly an `int`, since programs check the size of this option.
         (libc::IPPROTO_IPV6, libc::IPV6_V6ONLY) => i32::from(socket.is_ipv6_only()).to_le_bytes().to_vec(),
-        // sshd and others refuse a connection that has IP options.
+        // Report no IP options, because sshd and other servers refuse a connection that has any.
         (libc::IPPROTO_IP, libc::IP_OPTIONS) => Vec::new(),
         _ => socket
             .options

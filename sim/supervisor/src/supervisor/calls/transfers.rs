@@ -37,8 +37,8 @@ pub(super) fn classify(supervisor: &mut Supervisor, call: &mut Call, fd: RawFd, 
     }
     let copy = match supervisor.descriptor(call, fd) {
         Ok(copy) => copy,
-        // Let the kernel report a bad descriptor. If it is valid but inaccessible and the call blocks, the watchdog
-        // reports that.
+        // Let the kernel report a bad descriptor. If it is valid, but the supervisor cannot duplicate it, the call may
+        // block in the kernel. The watchdog reports that.
         Err(_) => return Ok(Target::Immediate),
     };
     let (stat, is_write) = (fstat(&copy)?, events == PollFlags::OUT);
@@ -255,7 +255,8 @@ fn try_transfer(
             .all(|copy| fcntl_getfl(copy).is_ok_and(|flags| !flags.contains(OFlags::NONBLOCK)));
     if supervisor.is_interrupted(call) {
         if let Some(prepared) = prepared {
-            // The kernel may write part of the data before it delivers the signal, which the log would miss.
+            // The kernel may write some data before it delivers the signal. The undo log would miss that write, so make
+            // the file's changes durable instead.
             supervisor.disks.write_back(prepared.edit.inode);
         }
         return Ok(Step::Pass);

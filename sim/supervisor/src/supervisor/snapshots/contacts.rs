@@ -46,7 +46,7 @@ impl Supervisor {
             return Ok(Step::Wait);
         }
         let step = if call.number == SYS_pkey_alloc {
-            // Programs cope with a processor that has no protection keys.
+            // A snapshot cannot hold protection keys, so act like a processor without them. Programs cope with that.
             Err(rustix::io::Errno::NOSPC)
         } else if filter::REHEARSED.contains(&call.number) {
             call.is_local = true;

@@ -29,12 +29,12 @@ pub(super) use restore::Startup;
 use snapshot::Recipe;
 pub use store::Snapshots;
 
-/// How many incarnations of an instance get a snapshot. Each has its own, so that no two share an id generated at
-/// startup.
+/// How many incarnations (starts) of an instance get a snapshot. Each has its own, so that no two share an id generated
+/// at startup.
 const MAX_LIVES: usize = 8;
 /// A snapshot is only reused for starts within one wall-clock period of this length. On restore, the wall clock jumps
-/// from the snapshot's time to the trial's, and the jump must be shorter than the minute for which Kafka's clients
-/// block.
+/// from the snapshot's time to the trial's. The jump must be shorter than the one-minute timeout of blocking calls in
+/// Kafka's clients, or such a call would time out at once.
 const WALL_PERIOD: Nanos = 50 * SECOND;
 
 impl Supervisor {
@@ -91,7 +91,8 @@ impl Supervisor {
         if let Some(seed) = launch.environment.get_mut(OsStr::new(snapshots.seed_variable)) {
             *seed = "0".into();
         }
-        // A rehearsal ends before the program connects, so its snapshot can also serve a trial with more brokers.
+        // A rehearsal ends before the program connects, so leave the brokers' ports out of the recipe. The snapshot can
+        // then also serve a trial with more brokers.
         let mut topology = self.network.hosts.topology().clone();
         topology.redirected.clear();
         // A rehearsal also never queries the name server, or sees the unnamed hosts of sources and sinks.
@@ -101,7 +102,7 @@ impl Supervisor {
         for host in &mut topology.hosts {
             host.forwards_to.clear();
         }
-        // The wall clock must not jump back.
+        // Use no snapshot if its start time is after the trial's, since the wall clock would jump back on restore.
         (stagger <= wall % WALL_PERIOD).then(|| Recipe {
             number: launch.host.0 * MAX_LIVES + incarnation,
             launch,

@@ -23,7 +23,8 @@ use crate::snapshot::folder::Renaming;
 use crate::snapshot::sources::Sources;
 use crate::supervisor::{Event, Options, Supervisor};
 
-/// A program is saved after this many steps without a file access, because a server may never initiate contact itself.
+/// A program is saved after this many [`STEP`]s without a file access, because a server may only wait for clients, and
+/// never make a system call that ends the rehearsal.
 const IDLE_STEPS: usize = 10;
 const STEP: Nanos = 25 * MILLISECOND;
 const MAX_STEPS: u64 = 200;
@@ -31,8 +32,8 @@ const MAX_STEPS: u64 = 200;
 const LOOKUP: Nanos = 2 * MILLISECOND;
 /// A program is saved once it has printed this many bytes, because its output must fit into a pipe on restore.
 const MAX_OUTPUT: usize = 256 << 10;
-/// A startup with fewer file-related calls is about as cheap as a restore. Calls are counted because CPU time varies
-/// between runs.
+/// A startup with fewer file-related calls is about as cheap as a restore, so it gets no snapshot. Calls are counted
+/// because CPU time varies between runs.
 const MIN_FILE_CALLS: usize = 400;
 /// Files larger than this many bytes are not searched for the name of the seed variable. They are runtimes, such as the
 /// JDK's modules.
@@ -167,7 +168,7 @@ impl Supervisor {
     }
 
     /// Runs one step, and extends it while a name lookup holds a netlink socket, which cannot be saved. Meanwhile,
-    /// threads that have reached a contact stay blocked.
+    /// threads that have reached a call that ends the rehearsal stay blocked.
     fn run_step(&mut self, until: Nanos, watched: BorrowedFd<'_>) -> Event {
         let mut event = self.run(until, watched);
         let deadline = self.now + LOOKUP;

@@ -99,7 +99,8 @@ impl Supervisor {
         }
         self.return_from_clone(caller)?;
         let mut call = self.thread(caller.thread).call.take();
-        // A system call that has not blocked yet is simply restarted. A trial's seccomp filter may not even trap it.
+        // Rewind a system call that has not blocked yet, so that the restored thread makes it again. It cannot be saved
+        // as trapped, because a trial's seccomp filter traps fewer calls than a rehearsal's.
         if let Some(call) = call.take_if(|call| call.wait.is_none()) {
             call.registers.before_call().store(caller.tracee.0)?;
         }

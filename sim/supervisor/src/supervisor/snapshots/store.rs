@@ -26,7 +26,7 @@ struct State {
     /// Ordered from least to most recently used.
     entries: Vec<(Recipe, Slot)>,
     rehearsals: usize,
-    /// The programs that already have a note.
+    /// The programs for which [`Snapshots::note_cold`] has already added a note.
     noted: BTreeSet<String>,
     notes: Vec<String>,
 }

@@ -14,7 +14,7 @@ use sim_supervisor::{ChangeKind, DiskEvent, DiskSettings, FileChange, Snapshots}
 use crate::harness::trial;
 use machine::{FAILING, FULL, HEALTHY, HOST, Machine, OTHER_HOST, STUCK, listing, with_machine};
 
-/// Every second power loss discards as much as it can, so a few seeds are enough to reach the worst case.
+/// Half of all power losses discard as much as they can, so a few seeds are enough to reach the worst case.
 const FEW_SEEDS: u64 = 6;
 const MANY_SEEDS: u64 = 80;
 

@@ -53,7 +53,7 @@ struct Session {
     seed: u64,
 }
 
-/// The name is built at run time. If it appeared in this executable, the services would count as using the variable.
+/// The name of the seed variable, built at run time. A program whose executable contains the name gets no snapshot.
 pub fn seed_variable() -> &'static str {
     "seed_of_the_test".to_uppercase().leak()
 }

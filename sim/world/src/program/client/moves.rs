@@ -46,8 +46,8 @@ impl Cleanup {
         requests
     }
 
-    /// Throttles every old replica as a leader, since any of them may lead during the copy, and only the new ones as
-    /// followers.
+    /// Throttles every old replica as a leader, since any of them may lead during the copy. Only the new replicas are
+    /// throttled as followers.
     fn throttle(&mut self, moves: &[Move], rate: u64) -> Vec<Request> {
         for one in moves {
             let [leaders, followers] = self.replicas.entry(one.topic.clone()).or_default();

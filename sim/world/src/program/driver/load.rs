@@ -26,9 +26,9 @@ const TICK: u64 = 1_000_000;
 const BUSY_TICK: u64 = 100_000;
 
 /// A load generator. It sends at the group's rate, with exponentially distributed gaps, from the group's start until
-/// its stop or the end of the safety phase. It then waits for all sends to complete, and finally runs a [`Probe`]. With
-/// a brake, it slows down while its consumers lag. Records that fall due while a transaction is ending are sent in the
-/// next one.
+/// its stop or the end of the scenario's `duration`. It then waits for all sends to complete, and finally runs a
+/// [`Probe`]. With a [`LagBrake`], it slows down while its consumers lag. Records that fall due while a transaction is
+/// ending are sent in the next one.
 pub(crate) struct Load {
     client: usize,
     keys: Arc<KeySource>,
@@ -202,7 +202,7 @@ impl Driver for Load {
                     }
                     (self.stop, self.until) = ((SimTime(self.stop) + origin).0, self.until + origin);
                     self.origin = SimTime::after(origin).0;
-                    // At a rate of 0 nothing is ever due.
+                    // At a rate of 0 nothing is ever due, and `due` is `u64::MAX`.
                     let due = self.next_due(now, 1.0);
                     let earliest = start.max(shared.load_start).0;
                     shared.clients[self.client]

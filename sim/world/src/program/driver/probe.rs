@@ -108,7 +108,8 @@ impl Probe {
                     if !shared.has_topics() {
                         return WaitFor::event();
                     }
-                    // A send to a partition that the recreated topic will lack would block for the whole settle period.
+                    // Wait for a pending topic recreation. The new topic may have fewer partitions, and a send to a
+                    // missing one would block for the whole settle period.
                     if shared.is_restoring() {
                         return WaitFor::until(shared.at.time + PAUSE);
                     }

@@ -20,7 +20,7 @@ pub(crate) struct Reader {
     client: usize,
     group: Arc<ConsumerGroup>,
     partitions: Vec<TopicPartition>,
-    /// How many steps of the schedule are done.
+    /// How many steps of the group's `schedule` (its seeks, pauses and resumes) are done.
     steps: usize,
     state: State,
 }

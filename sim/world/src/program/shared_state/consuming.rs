@@ -87,7 +87,6 @@ impl SharedState {
         self.write(index, What::ConsumerClosed(self.at.time.since(requested_at)));
     }
 
-    /// The consumer of client `index`.
     #[inline]
     pub(crate) fn consumer(&mut self, index: usize) -> &mut Consumer {
         match &mut self.clients[index].machine {

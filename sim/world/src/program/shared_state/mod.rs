@@ -447,7 +447,8 @@ impl SharedState {
                     && let Some(completion) = producer.next_completion()
                 {
                     ended = true;
-                    // The record of a refused send may still be pending.
+                    // Report buffer memory that is still in use although no send is. Ask the producer too, because it
+                    // may keep the record of a refused send, which `open_sends` does not count.
                     let (held, is_idle) = (producer.buffered_bytes(), producer.pending() == 0);
                     self.end_sends(index, completion);
                     if held > 0 && is_idle && self.clients[index].open_sends() == 0 {

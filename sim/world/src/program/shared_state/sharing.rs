@@ -13,7 +13,6 @@ use crate::program::partition::TopicPartition;
 use crate::program::received::ConsumerRecord;
 
 impl SharedState {
-    /// The share consumer of client `index`.
     pub(crate) fn share_consumer(&mut self, index: usize) -> &mut ShareConsumer {
         match &mut self.clients[index].machine {
             Some(ClientMachine::Share(consumer)) => consumer,
@@ -40,7 +39,7 @@ impl SharedState {
         } in records
         {
             if record_tags::is_probe(&record.record.headers) {
-                // This fails in implicit mode, where the next poll accepts the probe.
+                // Ignore the error that this returns in implicit mode, where the next poll accepts the probe anyway.
                 _ = self.share_consumer(index).acknowledge(
                     record.partition,
                     record.record.offset,

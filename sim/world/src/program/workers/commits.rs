@@ -18,8 +18,8 @@ use crate::program::received::ConsumerRecord;
 use crate::program::work::Work;
 
 /// Commits a worker's positions according to its commit mode. A failed commit is not retried immediately: the next
-/// commit carries newer positions, and only the next poll shows whether partitions have moved. If that poll is empty,
-/// the commit is retried then.
+/// commit carries newer positions, and only the next poll shows whether partitions have moved to another member. If
+/// that poll is empty, the commit is retried then.
 pub(super) struct Commits {
     mode: CommitMode,
     library: Library,
@@ -78,9 +78,9 @@ impl Commits {
         }
     }
 
-    /// Whether the library returns an error instead of the records whose commit has just failed. The member commits
-    /// nothing more until it rejoins, so it then reads them again. Records that outlast the member's generation are
-    /// still delivered.
+    /// Whether the library (kafka-go) returns an error instead of the records whose commit has just failed. They are
+    /// not lost: the member commits nothing more until it rejoins, and then reads them again. If the member has already
+    /// lost its assignment, the records are delivered despite the failed commit.
     pub(super) fn drops_records(&self, consumer: &ConsumerClient) -> bool {
         self.library.has(Behaviour::DropsUncommittedRecords)
             && self.mode == CommitMode::Before

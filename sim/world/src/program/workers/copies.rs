@@ -10,7 +10,8 @@ use crate::program::received::ConsumerRecord;
 use crate::program::work::Work;
 
 /// Copies a failed record to `topic`, and ends `work` once the copy is acknowledged. With `not_before`, the copy is a
-/// retry for that time, and otherwise a dead letter. Returns false if the send failed, and with it the transaction.
+/// retry for that time, and otherwise a dead letter. Returns false if the send failed inside a transaction, which must
+/// then be aborted.
 ///
 /// Without a transaction, the send is retried until it is acknowledged, because a duplicate is better than a lost
 /// record.

@@ -84,9 +84,9 @@ pub(super) async fn run(group: Arc<WorkerGroup>, number: u32, mut env: Env) -> E
     consumer.close().await;
     let on_fenced = group.transactions.as_ref().map(|spec| spec.on_fenced);
     match (failure, committed) {
-        // The session of the static member's previous process has not expired yet.
+        // The static member's previous process still holds the instance id, so retry until its session has expired.
         (Some(PollError::Group(ErrorCode::UnreleasedInstanceId)), _) => Exit::Restart,
-        // The worker's user may get its ACL back.
+        // The authorizer denied access. Restart, because the fault that revoked the ACL may end.
         (Some(PollError::Group(error)), _) if error.is_denial() => Exit::Restart,
         (None, Err(error)) if error == TransactionError::TimedOut || on_fenced == Some(OnFenced::Reinitialize) => {
             Exit::Restart

@@ -51,7 +51,7 @@ pub(super) async fn run(mut worker: WorkerContext, number: u32, member: &ShareMe
     while !worker.should_stop() {
         match holder.poll(POLL).await {
             Ok(()) | Err(ShareError::Broker(_)) => {}
-            // The worker's user may get its ACL back.
+            // The authorizer denied access. Restart, because the fault that revoked the ACL may end.
             Err(ShareError::Group(error)) if error.is_denial() => {
                 exit = Exit::Restart;
                 break;

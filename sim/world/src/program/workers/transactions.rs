@@ -121,7 +121,7 @@ impl Transactor {
     /// False unless the transaction is known to be committed.
     async fn commit(&mut self, consumer: &ConsumerClient, open: &OpenTransaction) -> bool {
         // Prefer the consumer's position, which is also past any trailing markers. A partition that was lost meanwhile
-        // has no position, and the group is responsible for rejecting its offset.
+        // has no position. Its offset is sent anyway, since rejecting it is the group coordinator's job.
         let position = |(partition, (_, next)): (&TopicPartition, &(Offset, Offset))| {
             (partition.clone(), consumer.position(partition).unwrap_or(*next))
         };
@@ -131,7 +131,7 @@ impl Transactor {
             false => consumer.group_metadata().without_member(),
         };
         let sent = self.producer.send_offsets_to_transaction(&offsets, &group).await;
-        // If sending the offsets failed fatally, the abort reports the same error.
+        // The error can be dropped: if it was fatal, the abort that follows reports it again.
         if sent.is_err() || self.random.chance(self.spec.abort_rate) {
             return false;
         }

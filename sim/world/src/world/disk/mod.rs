@@ -177,7 +177,8 @@ impl Disk {
         }
     }
 
-    /// Segments that were closed while the disk was small get no more writes, so they are compressed now.
+    /// Compresses the existing files once. Segments that were closed while the disk was small get no more writes, so
+    /// nothing else would compress them.
     #[cold]
     fn start_compressing(&mut self) {
         self.is_compressing = true;
@@ -272,8 +273,8 @@ impl Disk {
     }
 
     /// Checks a claim that a log is durable up to `end`. Returns the first offset that is not, or `None` if the claim
-    /// holds. An unsynced truncation also invalidates later segments: if its bytes came back, those would not continue
-    /// the log.
+    /// holds. Segments after an unsynced truncation are not durable either: if a power loss brought the truncated bytes
+    /// back, those segments would no longer continue the log.
     pub(super) fn not_durable(&self, partition: TopicPartition, end: Offset) -> Option<Offset> {
         let base_offset = Offset::ZERO;
         let files = self.files.range(FileName::Segment { partition, base_offset }..);
@@ -416,8 +417,8 @@ impl File {
         }
     }
 
-    /// Joins and compresses the latest pending appends. No sync covers any of them yet, so the next one will cover them
-    /// all.
+    /// Joins and compresses the appends since the latest sync began. Joining is safe, because the next sync will cover
+    /// all of them together.
     fn compress_appends(&mut self) {
         let mut start = self.cache.as_ref().map_or(0, Rope::len);
         let mut appends = Vec::new();
@@ -587,7 +588,7 @@ impl File {
     }
 }
 
-/// The folder that a file lies in, below the node's own.
+/// The partition whose folder a file is in. `None` for a file directly in the node's data folder.
 #[inline]
 pub(super) fn partition_of(name: FileName) -> Option<TopicPartition> {
     match name {

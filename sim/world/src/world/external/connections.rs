@@ -145,8 +145,8 @@ impl World<'_> {
                 Action::Close(why) => (closes, reason) = (true, Some(why.to_string())),
             }
         }
-        // A session holds back later requests, so the fault that holds the first would never see them. Release it here
-        // instead.
+        // Some faults hold a request only until the next one follows. A session sends one request at a time, so such a
+        // fault would never see the next one. Release the held request here instead.
         if has_waiting && let Some(stream) = self.faults.filters.take_yielding(opened) {
             self.release(stream);
         }

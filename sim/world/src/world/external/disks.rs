@@ -29,7 +29,7 @@ impl World<'_> {
             is_full: node.disk_errors.contains(&DiskError::NoSpace),
             is_failing: node.disk_errors.contains(&DiskError::Io),
             is_watched: self.watch.awaits(|counted| counts_changes_of(counted, &node.name)),
-            // A user's command can inject any fault at run time.
+            // If the trial runs a user's command, that command can inject a power loss that was not planned.
             may_lose_power: is_loss_planned || !external.location.ends_with_duration,
             loses_names: group.is_some_and(|group| group.loses_names),
             auto_da_alloc: group.is_some_and(|group| group.auto_da_alloc == Some(true)),

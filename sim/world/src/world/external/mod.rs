@@ -170,8 +170,8 @@ impl World<'_> {
         let (Some(external), Some(until)) = (&mut self.external, self.queue.next_time()) else {
             return false;
         };
-        // Apply a triggered fault first. Programs run while the gateway is polled, and would act on the reply that
-        // triggered it.
+        // Begin a triggered fault first. Programs run while the gateway is polled, and would otherwise act on the reply
+        // that triggered the fault before the fault hits them.
         if self.faults.due_at == Some(until) && self.scenario.time == Some(Time::Virtual) {
             return false;
         }

@@ -1,8 +1,8 @@
 //! The phases of a trial with real clients.
 //!
 //! The cluster boots at full speed, and is then paced by real time. The scenario's faults end with its duration. When
-//! client 0 exits, the trial heals all faults, waits for the programs to catch up, reads sources and sinks, and stops
-//! the programs. It then settles at full speed again.
+//! client 0 (the user's command) exits, the trial heals all faults, waits for the programs to catch up, reads sources
+//! and sinks, and stops the programs. It then settles at full speed again.
 
 use core::time::Duration;
 
@@ -47,7 +47,8 @@ impl World<'_> {
     fn has_booted(&self) -> bool {
         let now = Duration::from_nanos(self.now);
         let is_disturbed = self.faults.states.iter().any(|fault_state| fault_state.began.is_some());
-        // Without programs, stop booting at the first fault, so that a test that asks for an early fault sees it.
+        // Without `[[programs]]`, let clients in at the first fault, so that a test that asks for an early fault sees
+        // it.
         if now >= LONGEST_BOOT || is_disturbed && self.scenario.programs.is_empty() {
             return true;
         }
@@ -73,7 +74,7 @@ impl World<'_> {
         }
     }
 
-    /// Sends a command to a node's real process, if it has one. The world does not control client 0.
+    /// Sends a command to a node's real process, if it has one. Client 0, the user's own command, gets none.
     pub(in crate::world) fn command_process(&mut self, index: usize, command: ProcessCommand) {
         if command == ProcessCommand::Start
             && let Some(brokers) = self.external.as_mut().and_then(|external| external.brokers.as_mut())
@@ -211,12 +212,13 @@ impl World<'_> {
                 self.start_queries(|query| matches!(query, Query::Source(_)));
                 if !self.scenario.requests.is_empty() {
                     self.list_requests();
-                    // The checks may now wait for more outputs.
+                    // Listing the requests adds inputs, so the checks may now wait for more outputs.
                     return true;
                 }
             }
             Phase::ReadingSinks | Phase::ReadingSinksAgain => self.start_queries(is_sink),
-            // An invariant runs only once: without its database it might pass on an empty result.
+            // Unlike sinks, invariants do not run again after programs stop: with its database gone, one might pass on
+            // an empty result.
             Phase::CheckingInvariants => {
                 self.start_queries(|query| matches!(query, Query::Invariant(_)));
                 self.search_stores();

@@ -15,8 +15,8 @@ use crate::world::event::{ProgramTimer, WorldEvent};
 const RESTART_DELAY: Duration = Duration::from_secs(1);
 const MAX_DOUBLINGS: u32 = 4;
 const SHORT_RUN: Duration = Duration::from_secs(10);
-/// A member that only sends heartbeats for this long is assumed to have no partitions. It exceeds a two-round
-/// rebalance.
+/// A group member that only sends heartbeats for this long is assumed to have no partitions. This is longer than a
+/// rebalance of two rounds takes.
 const SPARE_AFTER: Duration = Duration::from_secs(12);
 
 impl<'a> World<'a> {

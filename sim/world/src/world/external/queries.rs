@@ -12,8 +12,8 @@ use crate::world::event::{ProgramTimer, WorldEvent};
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// A query that runs for longer than this is killed.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long the trial continues after a query. The checks only expect the outputs for a source's ids after a shorter
-/// delay.
+/// The time to settle that is left after a query. It is longer than the delay after which the checks expect the outputs
+/// for a source's ids.
 const AFTER_QUERY: Duration = Duration::from_secs(20);
 
 impl World<'_> {

@@ -48,8 +48,8 @@ impl World<'_> {
         }
     }
 
-    /// Why the trial cannot pass, if no request of some load was accepted. A pipeline reports this itself for its own
-    /// source.
+    /// Why the trial cannot pass, if some HTTP load had no request accepted. Loads that are a pipeline's source are
+    /// skipped, because the pipeline reports that itself.
     pub(in crate::world) fn unaccepted_load(&self) -> Option<String> {
         let is_source = |load: &Request| {
             let mut sources = self.scenario.pipelines.iter().map(|pipeline| &pipeline.source);
@@ -62,7 +62,7 @@ impl World<'_> {
             .filter(|load| load.rate.is_some() && !is_source(load));
         loads.find_map(|load| {
             let results = self.results_of(load);
-            // No results are not an error, because `trial serve` sends no requests.
+            // A load without any results is not an error, because `trial serve` sends no requests.
             let why = check_accepted(&results).err().filter(|_| !results.is_empty())?;
             Some(format!("the load {why}"))
         })

@@ -71,7 +71,7 @@ impl World<'_> {
     }
 
     /// Whether a fault affects at most one node, and the cluster has recovered from all earlier faults. Those must have
-    /// ended a session timeout ago, because a broker that missed heartbeats may be fenced that late.
+    /// ended at least a broker session timeout ago, because a broker that missed heartbeats may be fenced that late.
     fn is_recoverable(&mut self, number: usize) -> bool {
         let servers = self.roles.len() as u32;
         let (affected, _) = self
@@ -201,7 +201,7 @@ impl World<'_> {
         }
     }
 
-    /// Ends the safety phase: all faults end, and the nodes that are down restart.
+    /// Heals the cluster: all faults end, and the nodes that are down restart.
     pub(super) fn heal(&mut self) {
         self.usage = Some(self.usage_now());
         self.end_faults(0..self.faults.plan.len());

@@ -1,7 +1,7 @@
 //! The CPU time of Produce and Fetch on each kind of Kafka thread, as measured by `tests/kafka/costs`.
 //!
-//! Kafka reads every partition of a fetch session for each fetch, and once more if the fetch had to wait. The core looks
-//! only at partitions that changed, so the size of each session is tracked here. All times are in nanoseconds.
+//! Kafka reads every partition of a fetch session for each fetch, and once more if the fetch had to wait. `broker-core`
+//! looks only at partitions that changed, so the size of each session is tracked here. All times are in nanoseconds.
 
 use std::time::Duration;
 

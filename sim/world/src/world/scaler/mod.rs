@@ -205,7 +205,8 @@ impl Scaler {
     }
 }
 
-/// Excludes a time exactly `seconds` ago, because the real HPA's runs are slightly more than a period apart.
+/// Whether `at` is less than `seconds` before `now`. Exactly `seconds` does not count, because the real HPA's runs are
+/// slightly more than a period apart.
 fn is_within(at: SimTime, now: SimTime, seconds: u32) -> bool {
     now.since(at) < Duration::from_secs(seconds.into())
 }

@@ -95,7 +95,7 @@ fn a_process_that_ends_meanwhile_takes_its_connections_along() {
 
 #[test]
 fn a_connection_to_where_nobody_listens_is_refused() {
-    // The puppets know an endpoint of node 15, and none of node 77.
+    // Neither node exists. The puppets know an endpoint for node 15, but none for node 77.
     for absent in [15, 77] {
         let nobody = TestTrial::on_node_1(vec![request(MS * 100, absent, 1), request(MS * 200, 2, 2)]).run();
         let events = nobody.all_events(1);

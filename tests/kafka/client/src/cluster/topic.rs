@@ -120,7 +120,7 @@ impl Topic {
                         offset: log.ok().and_then(|log| match spec {
                             OffsetSpec::Earliest => Some(log.start),
                             OffsetSpec::Latest => Some(log.end()),
-                            // All records are from 1970.
+                            // All records have the timestamp 0, so a lookup by time finds none.
                             OffsetSpec::AtTimestamp(_) | OffsetSpec::MaxTimestamp => None,
                         }),
                         timestamp: Timestamp::NONE,

@@ -92,7 +92,7 @@ impl Application for ProducerApp {
         match *command {
             ["send", ref values @ ..] => values.iter().for_each(|value| self.send(now, 0, value)),
             ["send-to", partition, value] => self.send(now, number(partition), value),
-            // Trial's producer wakes at each of its deadlines anyway.
+            // This makes Java notice timeouts promptly. Trial's producer wakes at each of its deadlines anyway.
             ["keep-awake"] => {}
             ["init"] => self.call(TransactionCall::Init, |producer| producer.init_transactions(now)),
             ["begin"] => self.call(TransactionCall::Begin, Producer::begin_transaction),

@@ -101,7 +101,7 @@ pub(super) fn join(run: &mut Run<'_>, dice: &Dice) {
         4,
         &[(To::NotCoordinator, GROUPS[0]), (To::Broker(1), "")],
     );
-    // A KIP-848 group accepts an unknown member id, which would add a second classic member.
+    // A KIP-848 group accepts an unknown member id, so do not send one if that would add a second classic member.
     let unknown_id_chance = if run.consumers.is_empty() || members.is_empty() {
         4
     } else {
@@ -280,7 +280,7 @@ pub(super) fn leave(run: &mut Run<'_>, dice: &Dice) {
     });
     if !run.consumers.is_empty() || run.classic.iter().any(|member| member.joining.is_some()) {
         // Trial removes the members one by one, which bumps a consumer group's epoch each time and may complete a join
-        // phase. So send only one.
+        // phase. So let only one member leave per request.
         members.truncate(1);
     }
     let request = kafka::LeaveGroupRequest::default().with_group_id(run.name(group));
@@ -291,8 +291,8 @@ pub(super) fn leave(run: &mut Run<'_>, dice: &Dice) {
     run.call(to, version, &request);
 }
 
-/// Waits until the coordinator's writes are replicated. The coordinator responds to some requests earlier, when reads
-/// do not see their effect yet.
+/// Waits until the coordinator's writes are replicated. It responds to some requests before that, and a read right
+/// after such a response would not see the request's effect.
 pub(super) fn await_commit(run: &mut Run<'_>) {
     let request = kafka::OffsetFetchRequest::default().with_group_id(run.name(GROUPS[0]));
     run.connection(To::Coordinator)

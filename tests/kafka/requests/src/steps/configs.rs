@@ -205,7 +205,7 @@ pub(super) fn alter_for_records(run: &mut Run<'_>, dice: &Dice) {
 pub(super) fn alter(run: &mut Run<'_>, dice: &Dice) {
     let change = || (any(dice), dice.mostly(0, 35, &[1, 2, 3]));
     let mut resources = dice.few(|| (resource(run, dice), dice.few(change)));
-    // An empty name stands for all brokers, which other sequences use too.
+    // Never change the broker resource with an empty name: it stands for all brokers, which other sequences share.
     resources.retain(|((kind, name), _)| *kind != BROKER_RESOURCE || !name.is_empty());
     send_changes(run, dice, resources);
 }

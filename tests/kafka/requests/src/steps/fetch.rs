@@ -137,7 +137,8 @@ pub(super) fn in_session(run: &mut Run<'_>, dice: &Dice) {
         run.accept("fetch-sessions", "responses");
         run.accept("fetch-sessions", "node_endpoints");
     } else if epoch == 1 && request.max_bytes <= 1 {
-        // With so small a limit, only the session's first partition with records returns any.
+        // With so small a limit, only the first partition with records returns any, and Kafka and Trial may read a
+        // session's partitions in a different order.
         run.accept("fetch-sessions", "partitions");
     }
     let returned_id = int(&response["session_id"]);

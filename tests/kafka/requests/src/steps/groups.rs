@@ -81,8 +81,8 @@ pub(super) fn commit(run: &mut Run<'_>, dice: &Dice) {
     }
 }
 
-/// Forces a write on the coordinator. Kafka creates a group for a commit without a member even if no offset is valid,
-/// but the group becomes visible only after the coordinator's next write.
+/// Forces a write on the coordinator. For a commit without a member, Kafka creates the group even if no offset is
+/// valid, but that group becomes visible only after the coordinator's next write.
 pub(super) fn reveal_new_group(run: &mut Run<'_>) {
     let partition = OffsetCommitRequestPartition::default();
     let topic = OffsetCommitRequestTopic::default().with_name(run.cluster.marker_topic());

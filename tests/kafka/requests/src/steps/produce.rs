@@ -75,7 +75,7 @@ pub(super) fn plain(run: &mut Run<'_>, dice: &Dice) {
     }
     match flaw {
         Some(Flaw::ProducerEpoch | Flaw::RecordOffsets | Flaw::UnknownAttribute) => run.diverge("malformed-batches"),
-        // Kafka then fails the whole request, and appends to no partition.
+        // In these versions, Kafka fails the whole request, and appends to no partition.
         Some(Flaw::UnknownCodec) if version < 7 => run.diverge("malformed-batches"),
         Some(Flaw::Garbage | Flaw::UnknownCodec) => {
             run.accept("malformed-batches", "error_code");

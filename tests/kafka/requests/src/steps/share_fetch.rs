@@ -93,7 +93,7 @@ pub(super) fn acknowledge(run: &mut Run<'_>, dice: &Dice) {
 }
 
 /// Fetches a partition that the broker does not lead, then closes the sessions. Kafka releases their records only after
-/// it has responded, so this must be the last step.
+/// it has responded, and a later step would race with that, so this must be the last step.
 pub(super) fn end(run: &mut Run<'_>, dice: &Dice) {
     let mut request = fetch_request(run, 0, Vec::new());
     request.member_id = Some(text("stranger"));

@@ -212,8 +212,8 @@ pub(super) fn add_partitions(run: &mut Run<'_>, dice: &Dice) {
 
 /// Sends a request that the broker verifies with the transaction coordinator.
 ///
-/// Kafka batches these verifications, and gives every request in a batch the error codes of the first request's
-/// version. So the request is retried if its error may belong to the version of another sequence's request.
+/// Kafka batches these verifications, and picks the error codes for the whole batch by the API version of its first
+/// request, which may be another sequence's. So the request is retried if its error may be meant for another version.
 fn verified<R: Request<Response: Debug> + Debug>(
     run: &mut Run<'_>,
     to: To,
@@ -279,8 +279,8 @@ pub(super) fn produce(run: &mut Run<'_>, dice: &Dice) {
     if run.is_kafka_3_9() && identity.name != known.name && has_error(&response, INVALID_PRODUCER_EPOCH) {
         run.accept("unverified-epoch", "error_code");
     }
-    // The batch may be a duplicate, even of a batch from an earlier epoch, and the timestamp returned for a duplicate
-    // differs.
+    // The batch may be a duplicate, even of a batch from an earlier epoch, and Kafka and Trial return different
+    // timestamps for a duplicate.
     run.accept("produce-details", "log_append_time_ms");
     if response["responses"][0]["partition_responses"][0]["error_code"] == 0 && !sent.contains(&(sequence, count)) {
         let batches = &mut run.transactional[identity.producer].session.batches;

@@ -1,8 +1,8 @@
 //! The sticky assignment when members subscribe to different topics.
 //!
 //! Members keep the partitions that they own and still subscribe to. Each remaining partition goes to its least loaded
-//! subscriber. Then partitions move, one at a time, to members that have at least two fewer, until no move is left. If
-//! the moves did not improve the balance, they are undone.
+//! subscriber. Then partitions move, one at a time, to members that have at least two fewer than their owner, until no
+//! such move is possible. If the moves did not improve the balance, they are undone.
 
 use alloc::vec::Vec;
 
@@ -200,8 +200,8 @@ impl Balance {
         })
     }
 
-    /// Moves `partitions` until no move is left, and returns whether any moved. This terminates because each move
-    /// reduces the sum of the squared counts.
+    /// Moves `partitions` to less loaded members for as long as possible, and returns whether any moved. This
+    /// terminates because each move reduces the sum of the squared counts.
     fn reassign(&mut self, partitions: &[usize]) -> bool {
         let mut moved = false;
         loop {
@@ -243,7 +243,7 @@ impl Balance {
 #[derive(Default)]
 struct Movements {
     of: SortedMap<usize, (usize, usize)>,
-    /// By topic, giver and taker.
+    /// The moved partitions, keyed by topic, original owner and new owner.
     along: SortedMap<(usize, usize, usize), SortedSet<usize>>,
 }
 

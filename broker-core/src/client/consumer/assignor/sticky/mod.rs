@@ -1,7 +1,7 @@
 //! `sticky` and `cooperative-sticky`: balance comes first, and moving as few partitions as possible second.
 //!
-//! If all members subscribe to the same topics, each gets one of two quotas ([`constrained`]). Otherwise partitions are
-//! moved one at a time to approach a balance ([`general`]).
+//! If all members subscribe to the same topics, each gets an equal share, rounded up or down ([`constrained`]).
+//! Otherwise partitions are moved one at a time to approach a balance ([`general`]).
 
 use alloc::vec::Vec;
 
@@ -12,7 +12,6 @@ use crate::types::{GroupEpoch, MemberId, TopicName};
 mod constrained;
 mod general;
 
-/// The result of a sticky assignor.
 pub(super) struct Outcome {
     pub(super) assignments: Assignments,
     /// The partitions that move from one member to another.

@@ -55,8 +55,8 @@ impl Membership {
         if watches_partitions {
             classic.follow_partition_counts(|topic| step.metadata.topic(topic).map(|topic| topic.partitions));
         }
-        // Reject an assignment with unsubscribed topics. It may come from an earlier subscription, or from a static
-        // member's earlier process.
+        // Reject an assignment with topics that are not subscribed. It may have been made for an earlier subscription,
+        // or for a static member's earlier process.
         let is_foreign = |(topic, _): &(TopicName, _)| self.pattern.is_none() && !self.topics.contains(topic);
         if self.has_new_target && classic.target().iter().any(is_foreign) {
             classic.reject_target(
@@ -118,7 +118,6 @@ impl Membership {
         self.begin_handover(step, commits, &revoking, Some(CommitReason::Rebalance), then);
     }
 
-    /// Builds the JoinGroup request.
     pub fn join(&mut self, step: &Step<'_>) -> Option<(Request, PendingGroupRequest)> {
         let classic = self.protocol.classic()?;
         let owned = step.assigned.iter();

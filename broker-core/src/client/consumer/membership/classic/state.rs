@@ -146,7 +146,7 @@ impl Classic {
         self.must_rejoin = true;
     }
 
-    /// Marks the rejoin as prepared. It happens once the commit and the revocation are done.
+    /// Records that the commit and revocation before a rejoin have started. The member joins once they are done.
     pub fn prepare(&mut self) {
         self.is_prepared = true;
     }
@@ -245,7 +245,6 @@ impl Classic {
         }
     }
 
-    /// Handles the reply to a JoinGroup.
     pub(super) fn joined(&mut self, now: Instant, config: &ConsumerConfig, reply: Reply) -> Next {
         let Reply::Response(Response::JoinGroup(response)) = reply else {
             return Next::JoinLater(None);
@@ -309,7 +308,6 @@ impl Classic {
         Some((self.token, generation.member.clone(), generation.epoch))
     }
 
-    /// Handles the reply to a SyncGroup.
     pub(super) fn synced(&mut self, reply: Reply) -> Next {
         let Reply::Response(Response::SyncGroup(response)) = reply else {
             return Next::JoinLater(None);

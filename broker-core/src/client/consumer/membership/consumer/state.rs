@@ -80,7 +80,6 @@ impl Heartbeating {
 
     // ---- queries
 
-    /// The target assignment.
     pub fn target(&self) -> &[TopicPartition] {
         self.target.as_deref().unwrap_or_default()
     }

@@ -22,7 +22,7 @@ impl<'a> Case<'a> {
         let index = pipelines.position(|other| core::ptr::eq(other, pipeline))?;
         let sink = names::results(&self.model.contract.pipelines, index);
         if self.check == Check::StalledConsumer {
-            // The stalled program may be just another reader of the pipeline's input.
+            // The stalled program may be just another reader of the input, so first check that results are missing.
             let spec = &pipeline.spec;
             let is_one_to_one = spec.sink.is_none() && spec.aggregate.is_none() && !pipeline.merges();
             let is_complete = is_one_to_one && pipeline.open.is_empty();

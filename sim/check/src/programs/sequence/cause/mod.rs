@@ -65,7 +65,7 @@ pub(super) fn sentences<'a>(
     let symptom = subject.summary.clone().or_else(|| case.symptom());
     let headline = Headline::new(symptom.as_ref().unwrap_or(&finding.shape));
     let Some(cause) = cause(&case) else {
-        // The last lines of a race report are stack frames, and the evidence names both accesses.
+        // Quote no line of a race report: its last lines are stack frames, and the evidence names both accesses.
         let line =
             error_line(subject.last_lines.iter().map(String::as_str)).filter(|_| finding.check != Check::DataRace);
         return (
@@ -237,7 +237,7 @@ impl<'a> Case<'a> {
             damage.text.extend(handling);
             return Some(damage);
         }
-        // After a redelivery or a race, the path explains the loss better than the record's position does.
+        // A redelivery or a race explains the loss better than being among a process's first records does.
         let mut handling = path.iter().take_while(|event| event.kind != Kind::Commit);
         let has_explanation =
             handling.any(|event| matches!(event.kind, Kind::Redelivery | Kind::ThreadStall)) || neighbour.is_some();

@@ -98,7 +98,7 @@ impl Case<'_> {
         })
     }
 
-    /// Describes the stop if the service wrote nothing for its last inputs, although it had enough time.
+    /// Describes how the service stopped writing, if it wrote nothing for its last inputs despite having enough time.
     pub(super) fn stop(&self, node: NodeId) -> Option<String> {
         let pipeline = self.pipeline?;
         let handling = self.model.handling;

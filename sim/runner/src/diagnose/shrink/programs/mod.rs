@@ -21,9 +21,9 @@ use crate::trial::{Outcome, Wanted};
 /// The number of seeds tried when removing a fault from an already short trial, and when confirming a result.
 const SEEDS: u64 = 3;
 
-/// A failure counts as reliable if it survives moving its faults earlier by these amounts. Another seed hardly shifts a
-/// program's timers relative to the faults, but another cluster does: a client that misses its coordinator at first
-/// joins a second later.
+/// A failure counts as reliable if it survives moving its faults earlier by these amounts. This mimics another cluster,
+/// on which a program's timers differ: a client that misses its coordinator at first joins a second later, for example.
+/// Another seed alone hardly moves those timers.
 ///
 /// A failure that is tied to start-up survives no shift, so the second list only requires it to recur with other seeds.
 const SHIFTS: [&[Duration]; 2] = [
@@ -80,8 +80,8 @@ impl Search<'_> {
             self.is_cut_off |= is_larger;
             return Ok(finished);
         }
-        // A narrow race needs different faults on the quick (warm-start) executor than after a cold start, so shrink it
-        // with cold starts only.
+        // The failure may be a narrow race that needs different faults after a start from a snapshot than after a cold
+        // start. So shrink again, with cold starts only.
         self.judge.trials.quick = None;
         self.judge.cache = Some(OutcomeCache::default());
         self.judge.shifts = &[];
@@ -130,8 +130,8 @@ impl Search<'_> {
     }
 
     /// Undoes the edits that reduced the failure to a race, which another machine or real Kafka would not reproduce.
-    /// Returns whether any were undone. Later edits must then keep the failure reliable, which is too costly to require
-    /// from the start.
+    /// Returns whether any were undone. From here on, every edit must pass `is_reliable`, which is too costly to
+    /// require from the start.
     fn revert_to_reliable(&mut self) -> bool {
         for shifts in SHIFTS {
             self.judge.shifts = shifts;

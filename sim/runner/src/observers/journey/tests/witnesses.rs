@@ -80,8 +80,8 @@ fn judge(truth: &Truth, finding: &Finding, line: &str) -> Option<(Action, bool)>
     let uid = number_after("uid ", text).or(number_after("uid ", &finding.evidence))?;
     let mut happened = truth.about(uid).filter(|claim| claim.step == step);
     if finding.check == Check::LostWrite && LOSSES.iter().any(|phrase| text.contains(phrase)) {
-        // Once a record is compacted away, a truncation at its offset removes the record that replaced it. A power loss
-        // that undoes a log reset does not bring the record back.
+        // Accept the line if compaction or a log reset had already removed the record. A later truncation or power loss
+        // at its offset then removes nothing that the oracle attributes to this record.
         let is_gone = truth
             .about(uid)
             .any(|claim| [Action::Compacted, Action::Reset].contains(&claim.action) && claim.step < step);

@@ -23,7 +23,7 @@ pub(super) const PERIOD: Duration = Duration::from_secs(10);
 const PERIOD_RECORDS: u64 = 20;
 /// The number of records needed to show that all is well. Fewer may all miss a partition that is down.
 const PROBING_RECORDS: u64 = 10;
-/// Interruptions belong to different runs if they are further apart than this, and other records lie between them.
+/// A run is a cluster of interruptions. A gap longer than this ends it, if other records lie in that gap.
 pub(super) const LULL: Duration = Duration::from_secs(5);
 /// The log-likelihood ratio above which a run of interruptions is significant. Chance reaches it in about one run in
 /// 10,000.
@@ -146,7 +146,8 @@ impl<'a> Lateness<'a> {
         let mut shares = BTreeMap::new();
         for (outcome, counters) in &self.interruptions {
             let share = |period: &Range<u64>| {
-                // A record that was still waiting when the fault began may have failed because of it.
+                // Skip seconds whose records were still waiting when the fault began: they may have failed because of
+                // it.
                 let earlier = counters
                     .range(period.clone())
                     .filter(|(second, _)| !follows_attempt(*outcome) || caught_up(self.delays, **second) <= fault);
@@ -159,7 +160,7 @@ impl<'a> Lateness<'a> {
             let configured = match outcome {
                 RecordOutcome::Retried => self.configured.failure_share,
                 RecordOutcome::DeadLettered => self.configured.exhausted_share,
-                // Cap the rate, so that a producer that sends nothing at all still stands out.
+                // Backpressure holds records back even without a fault. Cap that share, so that a full stop stands out.
                 RecordOutcome::NotSent if self.configured.has_backpressure => {
                     seen.last().map_or(0.0, |max| max.min(0.5))
                 }
@@ -221,8 +222,8 @@ impl<'a> Lateness<'a> {
                 shares: baseline.shares.clone(),
             });
         }
-        // Records that are never attempted, such as those that retention deletes unread, have no wait. If most end that
-        // way, an outage can add few more.
+        // A backlog also shows as records that are never attempted, such as those that retention deletes unread. If
+        // most records already ended that way before the fault, an outage would hardly stand out.
         let is_mostly_given_up = |(outcome, share): (&RecordOutcome, &f64)| !follows_attempt(*outcome) && *share > 0.5;
         baseline.shares.iter().any(is_mostly_given_up).then(|| baseline.clone())
     }

@@ -49,9 +49,11 @@ impl Series {
     pub fn figures(&self, seed: u64) -> Figures {
         let exact = self.exact();
         let trial = Trial::new(self, &exact);
-        let mut figures = Figures::default();
-        figures.seed = seed;
-        figures.definitions = Figures::DEFINITIONS;
+        let mut figures = Figures {
+            seed,
+            definitions: Figures::DEFINITIONS,
+            ..Figures::default()
+        };
         trial.add_throughput(&mut figures);
         trial.add_groups(&mut figures);
         trial.add_topics(&mut figures);

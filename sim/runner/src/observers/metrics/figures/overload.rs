@@ -12,11 +12,11 @@ use crate::observers::metrics::steps::from_seconds;
 
 /// The shortest period that can show a trend.
 const SHORTEST: Duration = Duration::from_secs(8);
-/// The minimum length for the period after the faults to decide on its own. A fault's effects can outlast it by a
-/// session timeout.
+/// The minimum length at which the period after the faults can show an overload by itself. In a shorter one, the lag
+/// may still be due to a fault, whose effects can last a session timeout longer.
 const CONCLUSIVE: Duration = Duration::from_secs(60);
 
-/// The number of records that arrived for a group in a period, and the number that it left unprocessed.
+/// The number of records that arrived for a group in a period, and by how many its backlog grew (`left`).
 pub(super) struct Balance {
     pub arrived: i64,
     pub left: i64,
@@ -51,8 +51,8 @@ impl Trial<'_> {
         if self.falls_behind(lag, start, calm_end) {
             return later.left > 0 && !is_cured();
         }
-        // If the group kept up before the faults, blame the faults and not an overload, unless only the load has
-        // changed.
+        // If the group kept up before the faults, blame the faults and not an overload, unless it now works as fast as
+        // before and the load has risen.
         let chance = earlier.arrived.isqrt();
         let kept_up = earlier.left < -chance || self.catches_up(lag, start, calm_end, earlier.arrived);
         let scale = after.div_duration_f64(before);

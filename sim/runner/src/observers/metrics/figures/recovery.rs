@@ -53,7 +53,7 @@ impl Stream<'_> {
     /// Whether an episode began with a scale-in that the fault has not caused, and not with the fault itself.
     fn began_with_scale_in(&self, episode: &Range<SimTime>, limit: Duration, fault: SimTime) -> bool {
         let start = self.start_of(episode);
-        // An ongoing stall also inflates the baseline wait, so the limit alone would miss it.
+        // When the records became late. Cap `limit`, since a stall that began before the fault has inflated it.
         let late = start + limit.min(TOGETHER);
         let is_apart = late < fault || start >= fault + TOGETHER;
         let period = SimTime::after(start.since(SimTime::after(HEARTBEAT)))..late;
@@ -80,8 +80,8 @@ impl Stream<'_> {
             && !self.began_with_scale_in(episode, limit, fault)
     }
 
-    /// Keeps the episodes caused by the fault with the window `current`. An autoscaler reacts to them by adding members
-    /// and removing them later, so each of those changes extends the window.
+    /// Keeps the episodes caused by the fault with the window `current`. An autoscaler reacts to late records by adding
+    /// members and later removing them. Each such change can stall the group again, and so extends the window.
     fn retain_caused(
         &self,
         episodes: &mut Vec<Range<SimTime>>,
@@ -295,7 +295,7 @@ impl Trial<'_> {
                 stream.retain_caused(&mut episodes, baseline.limit, &windows[index], &windows[index + 1..]);
                 episodes
             };
-            // A backlog that predates the fault would have taken time to drain without the fault too.
+            // If a backlog from before the fault explains all the late records, the recovery time is in doubt.
             if outage.as_ref().is_none_or(|(_, ended)| *ended <= began)
                 && let Some(backlog) = lateness.baseline_with_backlog(began, &baseline)
                 && caused_episodes(&backlog).is_empty()
@@ -395,8 +395,8 @@ impl Trial<'_> {
 
 /// Whether an episode of waits longer than `limit` belongs to the fault with the window `current`.
 ///
-/// A later fault takes over the episodes that begin within its window, unless it ends first and the episode outlasts
-/// both faults. Either may then be the cause.
+/// An episode that begins within a later fault's window belongs to that fault instead. The exception is a later fault
+/// that ends before `current`, with an episode that outlasts both: either may then be the cause.
 fn belongs_to(episode: &Range<SimTime>, limit: Duration, current: &FaultWindow, later: &[FaultWindow]) -> bool {
     let takes_over = |fault: &FaultWindow| {
         let is_outlasted = fault.active.end < current.active.end && current.active.end <= episode.end;

@@ -11,8 +11,8 @@ use crate::observers::metrics::steps::Steps;
 pub(super) struct Members<'a>(pub &'a Steps);
 
 impl Members<'_> {
-    /// The times of a scale-out that began during the `late` period, and of every later change until the count was back
-    /// down.
+    /// The times of a scale-out that began while records were `late`, and of every later change until the member count
+    /// was back at its earlier level.
     pub fn changes_caused_by(self, late: Range<SimTime>) -> Vec<SimTime> {
         let before = self.0.at(late.start);
         let mut changes = self.0.cursor(late.start).skip_while(|(_, count)| *count <= before);

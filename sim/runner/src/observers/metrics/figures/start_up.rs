@@ -13,8 +13,8 @@ use crate::observers::metrics::steps::{Steps, from_seconds};
 
 /// Members that get partitions within this many seconds of the first belong to a group's start-up.
 const JOINING: f64 = 15.0;
-/// The longest time allowed for draining the start-up backlog. Lag left after that counts as real lag. Without a limit,
-/// a longer trial could hide more.
+/// The longest time allowed for draining the start-up backlog. Any lag after that counts as real lag. Without a limit,
+/// a longer trial could write off more of its lag as start-up.
 const DRAINING: Duration = Duration::from_secs(20);
 /// Readers that start at least this many seconds into a trial are late: their backlog exceeds that of a normal
 /// start-up.
@@ -128,7 +128,8 @@ fn end_of_start_up(lag: &[i64], stride: i64) -> usize {
     if lag[0] == 0 {
         return 0;
     }
-    // The backlog lasts until the group's first commit. Lag that outgrows it comes from the load.
+    // Lag may keep growing until the group's first commit. Beyond this ceiling, it is due to the load and not to
+    // start-up.
     let ceiling = with_margin(2 * lag[0] + stride);
     let mut first_fall = 1;
     loop {

@@ -17,8 +17,8 @@ const DEVIATIONS: f64 = 1.5;
 const SAMPLES: u64 = 200;
 
 impl Trial<'_> {
-    /// Whether sticky runs can explain the backlog, and the members would have done all the work had it been spread
-    /// evenly.
+    /// Whether runs of records to one partition can explain the backlog, and the members would have done all the work
+    /// had it been spread evenly.
     pub(super) fn is_only_uneven(&self, lag: &Lag<'_>, from: SimTime, until: SimTime, balance: &Balance) -> bool {
         let topics = lag.consumption.iter().flat_map(|consumption| &consumption.topics);
         let runs = topics.filter_map(|topic| self.series.conditions.sticky_runs.get(topic));

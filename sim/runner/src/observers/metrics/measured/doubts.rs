@@ -83,7 +83,8 @@ impl Series {
         measure.sustained?;
         let end = Duration::from_nanos(exact.end.0);
         let load_end = self.healed_at.map_or(end, Duration::from_secs_f64);
-        // The heal itself may close the breach, at the very end of the period.
+        // Look just before the period ends, since healing the faults at that moment may bring the value back within
+        // bounds.
         let until = measure.end(load_end).saturating_sub(Duration::from_millis(1));
         let last = self.values(exact, measure, until, end)?.aggregate(Aggregate::Last)?;
         let is_beyond = measure.below.is_some_and(|below| last.value >= below)
@@ -103,7 +104,8 @@ impl Series {
         let recoveries = of_subject.unwrap_or_else(|| self.all_recoveries());
         let advice_if_cut_short = |recovery: &Recovery| match recovery.unfinished? {
             Unfinished::LoadEnded | Unfinished::FaultLasted => recovery.advice(),
-            // A recovery records only one reason, and these may have replaced the two above.
+            // A recovery stores only one reason, so these may hide that it also outlasted the load. Check that by its
+            // end.
             Unfinished::LoadRose | Unfinished::AlreadyLate | Unfinished::ScaledIn | Unfinished::LateAfterwards
                 if recovery.at + recovery.seconds >= self.healed_at? =>
             {

@@ -32,12 +32,14 @@ impl Series {
         let width = from_seconds(self.bucket_seconds).0;
         let exact = self.exact();
         let judged = self.values(&exact, measure, until, end)?;
-        let mut miss = Miss::default();
-        miss.lag_of = measure.of.clone().filter(|_| measure.quantity == Quantity::Lag);
-        miss.below = measure.below;
-        miss.above = measure.above;
-        miss.from = rounded(measure.from.min(end).as_secs_f64());
-        miss.until = rounded(until.min(end).as_secs_f64());
+        let mut miss = Miss {
+            lag_of: measure.of.clone().filter(|_| measure.quantity == Quantity::Lag),
+            below: measure.below,
+            above: measure.above,
+            from: rounded(measure.from.min(end).as_secs_f64()),
+            until: rounded(until.min(end).as_secs_f64()),
+            ..Miss::default()
+        };
         let reading = measure.quantity.metric_kind();
         miss.caption = String::from(match reading {
             MetricKind::Count => "running total",

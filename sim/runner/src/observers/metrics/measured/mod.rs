@@ -253,8 +253,8 @@ impl Series {
         let mut times = Vec::new();
         let mut is_there = false;
         for group in self.groups.iter().filter(|group| of.is_none_or(|of| of == group.group)) {
-            // Count only until the group's last ownership: at the end of a trial, the group is either present or gone
-            // for good.
+            // Count only until the group last owned any partition. If the trial went on after that, the group had
+            // stopped for good, which is not a gap in ownership.
             let last = group.owners.iter().map(|band| band.to).fold(0.0, f64::max);
             let mut free: SortedMap<&str, f64> = SortedMap::new();
             for band in &group.owners {

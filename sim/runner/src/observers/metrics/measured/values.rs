@@ -92,7 +92,7 @@ impl<'a> Values<'a> {
                     until: end_of_millisecond(until),
                 }
             }
-            // The network counters are read once per interval.
+            // The network counters are sampled only once per interval, so shrink the period to whole intervals.
             MetricKind::Rate if matches!(quantity, Quantity::BytesIn | Quantity::BytesOut) => {
                 let from = SimTime(from.0.next_multiple_of(interval));
                 Values::TimeSeries(TimeSeries::rate(

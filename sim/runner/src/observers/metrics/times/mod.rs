@@ -338,7 +338,7 @@ impl Measurements {
             } else {
                 self.by_client.entry((quantity, process, route.0)).or_default()
             };
-            // The records of a batch are often sent at the same time.
+            // Record equal latencies together, since the records of a batch are often sent at the same time.
             let mut rest = begun;
             while let [first, ..] = rest {
                 let mut count = 0;

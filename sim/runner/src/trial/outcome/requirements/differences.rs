@@ -52,8 +52,8 @@ impl Trial<'_> {
             && self.scenario.topics.iter().any(deletes_early)
     }
 
-    /// After a leader change followed by a rebalance, Kafka can redeliver one more auto-commit interval's worth of
-    /// records.
+    /// Whether Kafka might exceed a limit on repeats. After a leader change followed by a rebalance, it can redeliver
+    /// one more auto-commit interval's worth of records than Trial does.
     fn may_repeat_more(&self, limit: &Limit) -> bool {
         let rate: f64 = self.scenario.producers.iter().map(|one| one.highest_rate()).sum();
         let headroom = limit

@@ -158,9 +158,11 @@ impl Trial<'_> {
             Limited::Measure(index) => vec![self.subject_of(&self.scenario.measures[index])],
         };
         let part = |subject: Subject| {
-            let mut part = SubjectResult::default();
-            part.judged = counts.records_of(&subject);
-            part.amount = limit.found(self.outcome.limit_inputs());
+            let mut part = SubjectResult {
+                judged: counts.records_of(&subject),
+                amount: limit.found(self.outcome.limit_inputs()),
+                ..SubjectResult::default()
+            };
             if let Limited::Count(count) = limit.on {
                 part.amount = counts.count_of(&subject, count).map(|amount| amount.records);
                 part.causes = counts.causes_of(&subject).of(count).collect();

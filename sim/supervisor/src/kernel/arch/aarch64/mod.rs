@@ -47,7 +47,7 @@ pub const AFTER_EXECVE: &[(i64, &[u64])] = &[
 /// Hides `HWCAP2_RNG`, since `RNDR` cannot be trapped.
 pub const HIDDEN_FEATURES: u64 = 1 << 16;
 
-/// Not needed here, because libstdc++ gets its random numbers from the kernel.
+/// No replacement for libstdc++'s source of random numbers is needed, because on ARM64 it already asks the kernel.
 pub const RANDOM_DEVICE: Option<&[u8]> = None;
 
 pub fn optional_controls() -> Vec<(&'static str, io::Result<()>)> {

@@ -1,8 +1,8 @@
 //! Emulates `cpuid`, which is made to fault in programs so that they all see the same processor.
 //!
-//! The kernel writes a model-specific register whenever it switches between a thread in which `cpuid` faults and one
-//! in which it does not. A hypervisor intercepts that write, which can cost several times as much as the rest of a
-//! stop. So `cpuid` faults in the supervisor's thread too, where a signal handler executes it.
+//! The kernel writes a model-specific register whenever it switches between a thread in which `cpuid` faults and one in
+//! which it does not. A hypervisor intercepts that write, which can cost several times as much as the rest of a ptrace
+//! stop. To avoid the write, `cpuid` faults in the supervisor's thread too, where a signal handler executes it.
 
 use core::arch::x86_64::__cpuid_count;
 use core::{mem, ptr};

@@ -480,7 +480,8 @@ impl Admin {
         }
     }
 
-    /// Handles a late response. An abandoned attempt may have succeeded after all, and overwritten a later operation.
+    /// Handles a late response. An abandoned attempt may have succeeded after all, and overwritten the result of a
+    /// later operation, so the latest quotas, configs or ACLs are sent again.
     fn on_other_response(&mut self, now: Now, response: Response) {
         match response {
             Response::AlterClientQuotas(body) if body.error.is_ok() => {
@@ -496,7 +497,7 @@ impl Admin {
         }
     }
 
-    /// `count` is the number of unfenced brokers.
+    /// Updates how much of the cluster has started, given that `count` brokers are unfenced.
     fn on_brokers(&mut self, now: Now, count: usize) {
         self.cluster = match self.cluster {
             _ if count >= self.brokers.len() => ClusterState::Ready,

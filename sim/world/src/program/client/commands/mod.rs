@@ -18,7 +18,7 @@ pub(crate) use tool::{Outcome, Tool};
 
 /// Commands use separate connections, so that the admin client's queued operations cannot delay them.
 pub(super) const CHANNEL: Channel = Channel::Coordinator;
-/// No attempt begins after this time (`default.api.timeout.ms`).
+/// No attempt begins once the command has run for this long (`default.api.timeout.ms`).
 const API_TIMEOUT: Duration = Duration::from_secs(60);
 /// The initial timeout of a read. Each expiry extends it by the same amount, in case the network is slow.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);

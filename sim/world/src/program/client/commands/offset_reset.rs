@@ -151,7 +151,7 @@ impl OffsetReset {
 
     fn plan(&mut self) -> Step {
         for (partition, &end) in &self.attempt.ends {
-            // A lookup by time finds nothing if all records are older.
+            // A lookup by time finds nothing if all records are older than that time. Use the end of the log then.
             let start = self.attempt.starts.get(partition).copied().unwrap_or(end);
             let committed = self.attempt.committed.get(partition).copied();
             let Some(offset) = self.to.resolve(start..end, committed) else {

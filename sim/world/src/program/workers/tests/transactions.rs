@@ -152,8 +152,8 @@ fn a_fenced_load_stops_or_fences_its_successor_in_turn() {
             TransactionStep::Failed(error) => Some(*error),
             _ => None,
         });
-        // A commit that races with the successor's abort, before the epoch is bumped again, fails with
-        // INVALID_TXN_STATE.
+        // A fenced producer may also get INVALID_TXN_STATE: its commit can arrive while its successor aborts the
+        // transaction, before the epoch is bumped again.
         let fenced = failures.filter(|error| matches!(error, ErrorCode::ProducerFenced | ErrorCode::InvalidTxnState));
         assert_eq!(fenced.count(), starts - 1, "{on_fenced}");
     }
