@@ -66,7 +66,7 @@ impl Random {
     /// Equivalent to `N` calls of [`Random::unit`], but faster.
     ///
     /// ```
-    /// # use crate::random::Random;
+    /// # use broker_core::random::Random;
     /// let (mut together, mut singly) = (Random::new(7, "link"), Random::new(7, "link"));
     /// assert_eq!(together.units::<40>(), core::array::from_fn(|_| singly.unit()));
     /// ```

@@ -92,7 +92,7 @@ pub struct GroupFigures {
     pub is_recovered: bool,
     /// Whether the group cannot keep up with the load even while no fault is active.
     pub is_overloaded: bool,
-    /// The time from when a record was due until the group processed it, or polled it if processing times are unknown.
+    /// The time from a record's scheduled send until the group processed it, or polled it if processing is not timed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub delay: Option<Percentiles>,
 }

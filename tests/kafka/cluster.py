@@ -68,7 +68,8 @@ def rust_program(name: str) -> str:
     """The path of a program of this workspace. It is built, unless `BUILT` names a folder that has it."""
     if "BUILT" in os.environ:
         return str(Path(os.environ["BUILT"], name).resolve(strict=True))
-    command = ["cargo", "build", "--quiet", "--package", name, "--message-format", "json-render-diagnostics"]
+    target = ["--package", "kafka-comparison", "--bin", name]
+    command = ["cargo", "build", "--quiet", *target, "--message-format", "json-render-diagnostics"]
     messages = subprocess.run(command, cwd=ROOT, check=True, stdout=subprocess.PIPE, text=True).stdout
     return str(next(filter(None, (json.loads(line).get("executable") for line in messages.splitlines()))))
 

@@ -6,6 +6,7 @@ use broker_core::config::Quirks;
 use tests::damage::check;
 
 #[test]
+#[ignore = "long"]
 fn damaged_logs_are_read_as_far_as_they_are_intact() {
     (0..20_000).for_each(|number| check(number, Quirks::NONE));
 }

@@ -419,6 +419,7 @@ fn trial_shrink_and_trial_why_diagnose_a_users_failure() {
 }
 
 #[test]
+#[ignore = "long"]
 fn trial_seed_runs_one_seed_and_prints_its_story() {
     let folder = scratch("seed");
     let stand_in = |seed: &str| stand_in(&folder, &[("TRIAL_SEED", seed)]);

@@ -42,6 +42,7 @@ fn a_table_of_it_reads_well() {
 }
 
 #[test]
+#[ignore = "long"]
 fn it_takes_every_file_that_the_program_takes() {
     let validator = validator();
     let tests = Path::new(env!("CARGO_MANIFEST_DIR"));

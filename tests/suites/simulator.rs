@@ -30,6 +30,7 @@ fn main() -> ExitCode {
     if std::env::var_os(scenarios::AS_COMMAND).is_some() {
         return sim_cli::main(sim::SHIPPED);
     }
+    sim_runner::load::shipped::install(sim::SHIPPED);
     if determinism::run_if_child() || reproducible::run_if_child() {
         return ExitCode::SUCCESS;
     }

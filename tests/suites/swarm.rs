@@ -97,6 +97,7 @@ fn scenarios_in(folder: &str) -> Vec<Scenario> {
 
 /// A producer's backlog fills its batches. If a full batch is larger than a segment, no record ever gets through.
 #[test]
+#[ignore = "long"]
 fn no_swarm_draws_a_batch_that_exceeds_a_segment() {
     let mut doomed = BTreeSet::new();
     for swarm in scenarios_in("swarm") {

@@ -11,7 +11,8 @@ pub(crate) fn migrate(results: &mut Results) {
     for row in &mut results.rows {
         for cell in &mut row.cells {
             // In files without suspects, a row's rerun covered all its cells, so no `cured` means that cures failed.
-            cell.is_uncured |= cell.suspects.is_empty() && cell.cured.is_none() && row.cured_folder.is_some();
+            let was_rerun = cell.suspects.is_empty() && !cell.causes.is_empty() && row.cured_folder.is_some();
+            cell.is_uncured |= was_rerun && cell.cured.is_none();
             for cause in cell.causes.iter().filter(|cause| cause.of.is_none()) {
                 cell.suspects.entry(identity(cause).to_owned()).or_insert(grade(cause));
             }

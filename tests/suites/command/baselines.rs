@@ -17,6 +17,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_baseline_of_0_10_fails_nothing_that_it_lacks,
     what_a_baseline_cannot_judge_is_stated,
     a_faster_worker_meets_a_baseline_that_did_not_recover,
+    #[ignore = "long"]
     a_further_test_meets_the_baseline_and_hides_no_regression,
     a_weaker_test_is_not_checked_until_it_is_accepted,
     a_slow_producer_hides_no_other,

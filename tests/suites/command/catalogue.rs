@@ -8,6 +8,7 @@ use crate::Test;
 use crate::test_dir::{CommandOutput, TestDir};
 
 pub const TESTS: &[(&str, Test)] = tests![
+    #[ignore = "long"]
     list_explain_and_lint,
     #[ignore = "long"]
     all_that_is_listed_is_explained,
@@ -15,8 +16,11 @@ pub const TESTS: &[(&str, Test)] = tests![
     lint_judges_all_that_is_there,
     shipped_scenarios_need_no_files,
     the_schema_of_scenario_files_is_printed,
+    #[ignore = "long"]
     init_writes_a_scenario_that_passes,
+    #[ignore = "long"]
     init_replaces_no_file,
+    #[ignore = "long"]
     init_takes_real_settings,
 ];
 

@@ -12,6 +12,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     charts_have_the_peak_of_the_terminal,
     charts_of_a_long_trial_keep_a_short_hang,
     charts_have_each_fault_once_with_its_end,
+    #[ignore = "long"]
     charts_in_the_index_show_the_seed_with_the_anomaly,
 ];
 

@@ -10,6 +10,7 @@ use crate::drills::{cells, drill, items};
 use crate::test_dir::{TestDir, unwrapped};
 
 pub const TESTS: &[(&str, Test)] = tests![
+    #[ignore = "long"]
     a_drill_does_not_pass_a_cluster_that_is_failing,
     #[ignore = "long"]
     a_drill_starts_from_a_shrunken_isr,

@@ -34,6 +34,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_backlog_before_a_fault_is_not_blamed_on_it,
     an_abort_that_a_worker_chooses_is_no_outage,
     recovery_sees_backpressure_from_another_group,
+    #[ignore = "long"]
     an_outage_long_after_a_fault_meets_no_bound,
     retries_that_retention_always_deletes_are_no_outage,
 ];

@@ -8,20 +8,25 @@ use crate::test_dir::{CommandOutput, TestDir};
 
 pub const TESTS: &[(&str, Test)] = tests![
     a_slow_broker_is_shown_and_fails_no_drill,
+    #[ignore = "long"]
     a_disk_that_fills_fails_a_drill_and_less_retention_cures_it,
+    #[ignore = "long"]
     many_topics_fill_a_disk_together,
     a_compacted_topic_gets_larger_volumes_instead_of_less_retention,
     a_disk_is_not_checked_without_rates_or_a_limit,
     a_nearly_full_or_offline_disk_is_reported,
     survivors_that_cannot_carry_the_load_fail_a_drill,
+    #[ignore = "long"]
     ephemeral_storage_is_a_weakness_that_no_flush_cures,
     #[ignore = "long"]
     a_restart_exposes_weak_producers_under_a_light_load,
     a_restart_exposes_a_few_retries,
+    #[ignore = "long"]
     a_quorum_must_spare_a_controller_and_its_disk,
     lost_offsets_are_cured_in_the_offsets_topic,
     a_probing_load_shows_failed_transactional_sends,
     a_busy_group_has_the_outage_of_its_topic,
+    #[ignore = "long"]
     a_commit_interval_is_blamed_only_if_it_turns_commits_off,
     a_loss_is_cured_although_sarama_still_fails_sends,
     nothing_starts_on_a_coordinator_whose_appends_stall,

@@ -10,6 +10,7 @@ use crate::Test;
 use crate::test_dir::{CommandOutput, TestDir};
 
 pub const TESTS: &[(&str, Test)] = tests![
+    #[ignore = "long"]
     commits_that_fill_the_memory_are_named,
     too_many_listed_partitions_are_refused,
     exit_codes,

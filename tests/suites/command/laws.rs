@@ -10,7 +10,9 @@ use crate::Test;
 use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![
+    #[ignore = "long"]
     the_laws_ask_for_every_measure_count_and_fault,
+    #[ignore = "long"]
     the_laws_hold_for_a_few_scenarios,
     #[ignore = "long"]
     the_laws_hold_for_many_scenarios,

@@ -9,8 +9,10 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_cure_has_the_names_of_its_library_and_keeps_that,
     a_background_commit_loses_the_record_in_progress,
     a_drill_says_what_no_setting_cures,
+    #[ignore = "long"]
     a_drill_does_not_pass_producers_of_an_unknown_library,
     weaker_defaults_are_tried_where_they_can_lose,
+    #[ignore = "long"]
     why_names_the_library_beside_its_own_settings,
     a_grid_compares_libraries,
     #[ignore = "long"]

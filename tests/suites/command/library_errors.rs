@@ -12,6 +12,7 @@ use crate::test_dir::{CommandOutput, TestDir};
 pub const TESTS: &[(&str, Test)] = tests![
     a_batch_that_is_too_large_fails_its_sends,
     kafka_python_halves_a_batch_that_is_too_large,
+    #[ignore = "long"]
     a_coordinators_crash_repeats_records_in_some_libraries,
     idempotent_franz_go_does_not_expire_a_batch_that_it_has_sent,
     kafka_go_waits_for_its_first_bootstrap_broker,

@@ -8,14 +8,21 @@ use crate::Test;
 use crate::test_dir::{CommandOutput, TestDir};
 
 pub const TESTS: &[(&str, Test)] = tests![
+    #[ignore = "long"]
     a_crash_misses_weak_settings_that_the_written_scenarios_catch,
     a_weakening_is_caught_only_for_the_topic_that_shows_it,
     a_harm_without_a_requirement_is_named_with_its_line,
+    #[ignore = "long"]
     a_long_wait_is_named_with_a_measure_that_then_misses_it,
+    #[ignore = "long"]
     added_partitions_and_stopped_consumers_expose_resets_and_retention,
+    #[ignore = "long"]
     our_examples_fail_with_the_settings_that_they_warn_of,
+    #[ignore = "long"]
     a_harm_is_found_whatever_hides_it,
+    #[ignore = "long"]
     a_weakening_has_its_librarys_name,
+    #[ignore = "long"]
     an_accepted_weakening_fails_nothing,
     a_suite_that_catches_nothing_does_not_pass,
     a_spent_budget_does_not_pass,

@@ -7,6 +7,7 @@ use crate::seeded::for_seeds;
 use crate::test_dir::{TestDir, without_wall};
 
 pub const TESTS: &[(&str, Test)] = tests![
+    #[ignore = "long"]
     plots_jobs_and_shards_change_no_figure_of_an_ordinary_file,
     #[ignore = "long"]
     plots_jobs_and_shards_change_no_figure_of_many_ordinary_files,

@@ -7,15 +7,21 @@ use crate::Test;
 use crate::test_dir::{CommandOutput, TestDir};
 
 pub const TESTS: &[(&str, Test)] = tests![
+    #[ignore = "long"]
     an_inherited_minimum_is_cured_as_a_default_and_a_stated_one_on_its_topic,
+    #[ignore = "long"]
     a_default_is_not_raised_if_another_topic_would_lose_its_spare_replica,
     no_step_names_an_example_topic,
+    #[ignore = "long"]
     an_assumed_value_is_asked_for,
     a_throttle_is_removed_before_a_restart,
     a_patch_applies_in_a_folder_of_a_repository,
+    #[ignore = "long"]
     a_weak_transaction_log_is_not_blamed_on_a_topic,
+    #[ignore = "long"]
     an_ordinary_cluster_takes_thirty_lines,
     each_file_of_a_folder_is_read_or_named,
+    #[ignore = "long"]
     a_weak_setting_is_read_or_named_wherever_it_stands,
 ];
 

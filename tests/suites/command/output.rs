@@ -10,6 +10,7 @@ use crate::test_dir::{TestDir, unwrapped};
 
 pub const TESTS: &[(&str, Test)] = tests![
     a_passing_scenario_gets_the_short_form_unless_more_is_asked_for,
+    #[ignore = "long"]
     a_run_ends_with_the_page_to_open,
     #[ignore = "long"]
     the_tour_is_short_and_small,

@@ -10,10 +10,13 @@ pub const TESTS: &[(&str, Test)] = tests![
     own_files_are_refused_before_any_trial,
     own_files_include_edited_outputs,
     own_files_stay_beside_a_trial_that_is_replaced,
+    #[ignore = "long"]
     own_files_do_not_include_outputs_without_checksums,
     own_files_do_not_include_standard_output,
     own_files_include_earlier_runbooks,
+    #[ignore = "long"]
     own_files_include_the_baseline_of_a_drill,
+    #[ignore = "long"]
     own_files_include_the_baseline_behind_latest,
 ];
 

@@ -14,6 +14,7 @@ use crate::test_dir::{CommandOutput, TestDir, unwrapped};
 
 pub const TESTS: &[(&str, Test)] = tests![
     the_generated_deployments_have_every_weakness,
+    #[ignore = "long"]
     a_patch_cures_a_few_generated_deployments,
     a_patch_has_no_value_that_needs_more_brokers,
     a_cure_with_restarts_is_verified_against_a_leader,

@@ -17,7 +17,9 @@ pub const TESTS: &[(&str, Test)] = tests![
     text_from_the_page_starts_no_program_and_reads_no_file,
     play_refuses_a_run_beyond_its_limits,
     a_new_change_cancels_the_last,
+    #[ignore = "long"]
     undoing_an_edit_of_the_tour_gives_the_first_scenario,
+    #[ignore = "long"]
     undoing_an_edit_of_a_generated_scenario_gives_the_first,
     undoing_an_edit_keeps_the_others_and_restores_the_text,
     another_library_keeps_the_settings_that_the_file_states,

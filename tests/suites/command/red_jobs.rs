@@ -7,8 +7,10 @@ use crate::Test;
 use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![
+    #[ignore = "long"]
     a_failure_has_its_own_share_and_its_folder_replays,
     a_replay_leads_with_the_loss,
+    #[ignore = "long"]
     why_shrinks_first_where_either_fault_is_enough,
     the_advice_about_a_nemesis_helps,
     explain_finds_everyday_words_and_every_label,

@@ -7,9 +7,12 @@ use crate::test_dir::{CommandOutput, TestDir};
 
 pub const TESTS: &[(&str, Test)] = tests![
     why_names_the_session_timeout_for_a_lag_bound,
+    #[ignore = "long"]
     why_shortens_a_timeout_further_and_admits_when_that_fails,
     why_names_the_brokers_session_timeout_under_the_consumer_protocol,
+    #[ignore = "long"]
     why_names_a_cure_as_the_clients_library_does,
+    #[ignore = "long"]
     why_combines_only_the_cures_that_are_needed,
     #[ignore = "long"]
     why_offers_no_cure_that_misses_another_bound,

@@ -21,7 +21,9 @@ pub const TESTS: &[(&str, Test)] = tests![
     #[ignore = "long"]
     another_scenario_or_quirk_does_not_resume,
     a_sweep_compares_a_sample_with_a_second_process,
+    #[ignore = "long"]
     a_trial_over_the_wall_limit_is_not_finished,
+    #[ignore = "long"]
     a_trial_that_nobody_can_end_ends_the_command,
     the_first_failure_has_files_while_others_run,
     #[ignore = "long"]

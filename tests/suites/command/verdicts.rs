@@ -22,6 +22,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_baseline_may_have_a_byte_order_mark,
     a_comparison_names_the_loss_that_was_fixed,
     a_drill_tells_a_group_from_its_topic,
+    #[ignore = "long"]
     a_drill_notices_a_setting_that_got_worse,
     a_limit_that_only_a_probing_load_exceeds_is_not_checked,
 ];

@@ -15,8 +15,8 @@ const MIN_CAPACITY: usize = 1024;
 /// Builds one uncompressed batch, record by record, with offsets from 0.
 ///
 /// ```
-/// # use crate::protocol::BatchBuilder;
-/// # use crate::types::Timestamp;
+/// # use broker_core::protocol::BatchBuilder;
+/// # use broker_core::types::Timestamp;
 /// let mut builder = BatchBuilder::new();
 /// builder.push(Timestamp(1_700_000_000_000), Some(b"key"), Some(b"value"), &[]);
 /// let size = builder.size();

@@ -1,4 +1,4 @@
-//! A group's epoch follows the protocol (G2), and the group rebalances when it must (G2) and only then (L11).
+//! A group's epoch follows the protocol and it rebalances when it must (check G2), and only then (check L11).
 
 use core::time::Duration;
 

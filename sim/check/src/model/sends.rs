@@ -388,7 +388,7 @@ impl Sends {
         }
     }
 
-    /// Tracks which partitions a load has reached, given a completed send that began after the heal.
+    /// Tracks which partitions each producer has written to, given a completed send that began after all faults ended.
     #[cold]
     fn ended_after_heal(&mut self, index: usize) {
         let send = self.sends.at(index);

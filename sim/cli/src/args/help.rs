@@ -33,7 +33,7 @@ const HEADINGS: [(&str, &str); 11] = [
     ("Changing the scenario", "set vary duration quirk"),
     (
         "Real programs",
-        "exec real-time virtual-time no-snapshots odd-inputs only-faults skip-faults",
+        "exec real-time no-snapshots odd-inputs only-faults skip-faults",
     ),
     (
         "Addresses",

@@ -11,12 +11,12 @@ use crate::toml_file::kafka_keys::Kind;
 /// The declaration of one key. A key without a type does not compile:
 ///
 /// ```
-/// use crate::toml_file::keys::{Default, Key, Type};
+/// use sim_scenario::toml_file::keys::{Default, Key, Type};
 /// let key = Key { name: "count", takes: Type::Whole(1, 9), default: Default::Value("1"), meaning: "how many" };
 /// ```
 ///
 /// ```compile_fail,E0063
-/// use crate::toml_file::keys::{Default, Key, Type};
+/// use sim_scenario::toml_file::keys::{Default, Key, Type};
 /// let key = Key { name: "count", default: Default::Value("1"), meaning: "how many" };
 /// ```
 #[derive(Clone, Copy, Debug)]

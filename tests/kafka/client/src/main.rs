@@ -73,6 +73,7 @@ mod tests {
 
     #[test]
     fn trials_client_does_what_the_java_client_did() {
+        std::env::set_current_dir("client").unwrap();
         let table = std::fs::read_to_string("../../../docs/kafka.md").unwrap();
         let mut problems = Vec::new();
         for suite in situation::suites() {

@@ -101,7 +101,7 @@ pub fn number<T: std::str::FromStr>(word: &str) -> T {
 
 /// Loads every file in `situations`.
 pub fn suites() -> Vec<Suite> {
-    let files = std::fs::read_dir("situations").expect("this runs in the folder of its crate");
+    let files = std::fs::read_dir("situations").expect("this runs in tests/kafka/client");
     let mut paths: Vec<PathBuf> = files.map(|file| file.expect("it can be listed").path()).collect();
     paths.sort();
     paths.iter().map(|path| read(path)).collect()

@@ -9,9 +9,11 @@ use crate::test_dir::{CommandOutput, TestDir};
 pub const TESTS: &[(&str, Test)] = tests![
     #[ignore = "long"]
     a_drill_verifies_a_cure_for_each_planted_weakness,
+    #[ignore = "long"]
     planted_weaknesses_are_found_and_cured_in_pairs,
     #[ignore = "long"]
     all_pairs_of_planted_weaknesses_are_found_and_cured,
+    #[ignore = "long"]
     a_sound_cluster_passes_its_drill,
     #[ignore = "long"]
     drills_give_the_same_answers_in_ten_seeds,
@@ -19,6 +21,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_drill_does_not_take_a_new_producer_for_a_weak_cluster,
     #[ignore = "long"]
     a_drill_tells_a_usual_wait_from_an_outage,
+    #[ignore = "long"]
     a_cell_of_a_drill_replays_and_its_cured_file_passes,
     a_drill_suggests_no_cure_that_does_not_work,
     a_drill_does_not_pass_an_untested_failure,
@@ -28,7 +31,9 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_drill_asks_nothing_of_what_it_leaves_to_a_run,
     a_bound_must_hold_at_the_peak_load,
     a_drill_counts_failed_sends_and_names_them_last,
+    #[ignore = "long"]
     a_long_linger_hides_no_weak_producer,
+    #[ignore = "long"]
     the_shards_of_a_drill_merge_into_the_whole,
     a_stored_drill_opens_and_a_damaged_one_is_refused,
     names_stay_text_in_the_outputs_of_a_drill,
@@ -335,7 +340,12 @@ fn a_stored_drill_opens_and_a_damaged_one_is_refused(dir: &TestDir) {
         .ended(1)
         .prints("orders: acks=1. Cure: acks=all");
     let json = |text: &str| serde_json::from_str::<Value>(text).unwrap();
-    assert_eq!(json(&dir.text("new/drill.json")), json(STORED));
+    // The migration adds the suspects that this release left out, and changes nothing else.
+    let mut migrated = json(STORED);
+    for row in migrated["rows"].as_array_mut().unwrap() {
+        row["cells"][0]["suspects"] = json(r#"{"acks": 1}"#);
+    }
+    assert_eq!(json(&dir.text("new/drill.json")), migrated);
     for (text, error) in [
         (STORED[..STORED.len() / 2].to_owned(), "is damaged"),
         (

@@ -17,7 +17,9 @@ use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![
     a_topic_is_created_on_demand_and_named_in_its_turn,
+    #[ignore = "long"]
     the_checks_follow_a_changed_config,
+    #[ignore = "long"]
     an_unclean_election_on_request_is_allowed_to_lose_records,
     a_group_is_listed_and_deleted,
     an_invalid_acl_is_refused_without_a_finding,

@@ -6,8 +6,10 @@ use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![
     every_format_says_what_was_compared,
+    #[ignore = "long"]
     every_format_says_that_no_output_was_checked,
     a_merge_adds_up_what_was_compared,
+    #[ignore = "long"]
     only_results_count_as_reached,
     outputs_lack_an_input_only_if_the_source_was_read,
     aggregates_and_invariants_say_what_they_compared,

@@ -12,13 +12,18 @@ use crate::test_dir::{CommandOutput, TestDir};
 
 pub const TESTS: &[(&str, Test)] = tests![
     the_run_ends_with_its_command_and_keeps_its_output,
+    #[ignore = "long"]
     a_correct_pipeline_passes_across_a_kill_and_a_pause,
     #[ignore = "long"]
     a_pipeline_is_held_to_its_guarantee,
+    #[ignore = "long"]
     a_program_that_hangs_is_a_stall,
+    #[ignore = "long"]
     a_crash_shows_the_last_lines_and_the_record,
     a_pipeline_that_nobody_runs_does_not_pass,
+    #[ignore = "long"]
     only_exec_runs_the_commands_of_a_file,
+    #[ignore = "long"]
     no_child_outlives_a_kill_9,
     seeds_run_at_once_on_ports_of_their_own,
 ];

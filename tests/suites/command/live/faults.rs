@@ -14,11 +14,15 @@ use crate::Test;
 use crate::test_dir::{CommandOutput, TestDir};
 
 pub const TESTS: &[(&str, Test)] = tests![
+    #[ignore = "long"]
     a_dead_broker_refuses_and_returns_with_its_port_and_data,
+    #[ignore = "long"]
     a_request_is_applied_and_its_response_lost,
+    #[ignore = "long"]
     a_retry_at_the_offset_of_a_lost_append_is_one_input,
     a_reused_sequence_is_blamed_on_its_client,
     a_web_page_cannot_call_the_control_endpoint,
+    #[ignore = "long"]
     a_served_trial_replays_without_its_clients,
     a_recording_of_format_1_opens,
 ];

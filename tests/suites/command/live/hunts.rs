@@ -20,15 +20,19 @@ pub const TESTS: &[(&str, Test)] = tests![
     hunts_on_one_corpus_repeat_no_fault_despite_a_kill,
     #[ignore = "long"]
     four_shards_try_what_one_hunt_does_despite_a_kill,
+    #[ignore = "long"]
     a_hunt_runs_earlier_findings_first_until_they_are_fixed,
     a_hunt_runs_no_trial_without_a_reason,
+    #[ignore = "long"]
     a_trial_that_outlasts_the_budget_does_not_count,
+    #[ignore = "long"]
     a_violation_counts_although_its_trial_outlasts_the_budget,
     a_hunt_reports_a_finding_that_does_not_repeat,
     a_failure_that_no_cold_trial_has_is_unconfirmed,
     a_failure_whose_confirmation_is_interrupted_is_unconfirmed,
     #[ignore = "long"]
     an_interrupted_hunt_reports_what_it_has_tried,
+    #[ignore = "long"]
     a_hunt_prints_its_finding_before_shrinking_and_keeps_the_best_file,
 ];
 

@@ -16,6 +16,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     #[ignore = "long"]
     bad_frames_close_only_their_connections_under_a_memory_cap,
     a_server_stops_at_its_limit_and_says_so,
+    #[ignore = "long"]
     a_host_that_falls_behind_is_named,
     a_port_that_is_taken_is_a_usage_error,
 ];

@@ -6,10 +6,14 @@ use crate::Test;
 use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![
+    #[ignore = "long"]
     ids_are_found_within_rows,
     a_later_hop_searches_for_the_ids_of_the_source,
+    #[ignore = "long"]
     a_shared_sink_has_other_rows_but_owes_its_own,
+    #[ignore = "long"]
     at_most_once_is_untested_if_every_row_is_ignored,
+    #[ignore = "long"]
     only_selected_records_and_rows_count,
     keys_and_headers_come_from_a_file,
     a_query_must_fit_its_database,

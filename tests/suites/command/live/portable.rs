@@ -15,12 +15,14 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_finding_replays_in_a_copy_without_a_repository,
     a_finding_replays_its_own_origin_and_not_a_namesake,
     a_failure_that_moves_to_another_seed_is_not_fixed,
+    #[ignore = "long"]
     a_committed_finding_is_a_case_of_the_hunt,
     a_kept_trial_of_a_changed_program_is_another_trial,
     a_change_outside_the_project_is_not_a_fix,
     a_cache_of_the_first_run_is_named_and_tolerated,
     a_failure_repeats_without_namespaces,
     the_doctor_names_each_refusal,
+    #[ignore = "long"]
     no_file_has_a_secret_and_the_finding_still_gets_them,
     a_secret_of_the_command_line_comes_from_a_variable,
     a_managed_server_prints_only_generated_passwords,

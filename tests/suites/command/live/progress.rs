@@ -5,8 +5,11 @@ use crate::Test;
 use crate::test_dir::{CommandOutput, TestDir};
 
 pub const TESTS: &[(&str, Test)] = tests![
+    #[ignore = "long"]
     a_dependency_that_is_down_excuses_crashes_for_a_while,
+    #[ignore = "long"]
     a_dependency_that_is_down_excuses_a_stall_for_a_while,
+    #[ignore = "long"]
     a_service_that_fetches_and_stores_nothing_is_stalled,
     a_large_batch_gets_time_for_each_record,
     records_of_the_shutdown_are_not_owed,

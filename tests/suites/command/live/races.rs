@@ -81,7 +81,7 @@ fn a_stall_needs_a_real_program_in_virtual_time(dir: &TestDir) {
     let on_broker = STALL.replace("client job/1", "broker 1");
     run(dir, "", &on_broker).ended(64).prints("has no threads to stall");
     dir.write("job.toml", &(JOB.replace("virtual", "real") + STALL));
-    dir.real("run job.toml --exec")
+    dir.real("run job.toml --exec --real-time")
         .ended(64)
         .prints("does not schedule a program's threads");
 }

@@ -7,8 +7,11 @@ use crate::Test;
 use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![
+    #[ignore = "long"]
     responses_equal_those_recorded_from_kafka,
+    #[ignore = "long"]
     share_responses_equal_those_recorded_from_kafka,
+    #[ignore = "long"]
     older_responses_equal_those_recorded_from_kafka,
 ];
 

@@ -13,7 +13,10 @@ use super::Server;
 use crate::Test;
 use crate::test_dir::TestDir;
 
-pub const TESTS: &[(&str, Test)] = tests![rskafka_keeps_its_records_across_a_leader_kill,];
+pub const TESTS: &[(&str, Test)] = tests![
+    #[ignore = "long"]
+    rskafka_keeps_its_records_across_a_leader_kill,
+];
 
 fn record(number: i64, now: DateTime<Utc>) -> Record {
     Record {

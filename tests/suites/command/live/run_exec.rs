@@ -7,6 +7,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     run_exec_is_one_trial_in_virtual_time,
     run_exec_takes_folders_and_filters,
     run_exec_uses_real_time_when_asked,
+    #[ignore = "long"]
     run_exec_and_exec_shrink_a_failure,
 ];
 

@@ -7,17 +7,21 @@ use crate::Test;
 use crate::test_dir::{CommandOutput, TestDir};
 
 pub const TESTS: &[(&str, Test)] = tests![
+    #[ignore = "long"]
     a_loss_shows_the_failed_calls_and_the_line_about_the_record,
     a_repeat_shows_the_request_that_was_sent_twice,
     a_repeat_shows_every_delivery,
     a_loss_shows_the_backlog,
+    #[ignore = "long"]
     an_early_commit_is_claimed_only_with_evidence,
     a_stall_shows_the_last_request_and_line_but_no_old_error,
+    #[ignore = "long"]
     lines_are_shown_in_real_time_and_from_the_recording,
     the_first_sentence_names_a_neighbours_extra_output_in_every_format,
     the_first_sentence_says_that_a_service_has_stopped_only_if_it_has,
     the_first_sentence_names_the_missing_topic_but_no_optional_one,
     the_first_sentence_names_a_position_that_was_never_reset,
+    #[ignore = "long"]
     an_error_is_blamed_only_if_the_fault_free_part_lacks_it,
 ];
 

@@ -12,16 +12,22 @@ use crate::test_dir::{CommandOutput, TestDir};
 pub const TESTS: &[(&str, Test)] = tests![
     #[ignore = "long"]
     a_sink_shows_lost_repeated_and_invented_rows,
+    #[ignore = "long"]
     a_sink_may_print_the_table_of_a_database_shell,
     #[ignore = "long"]
     a_sink_that_cannot_be_read_is_no_pass,
+    #[ignore = "long"]
     a_sink_is_read_in_real_time_and_from_the_recording,
+    #[ignore = "long"]
     late_outputs_are_awaited_within_settle,
+    #[ignore = "long"]
     late_rows_are_awaited_before_an_invariant_runs,
     each_id_of_a_source_is_owed_a_record,
     outputs_keep_their_order_but_may_be_replayed,
+    #[ignore = "long"]
     a_filter_says_which_inputs_have_outputs,
     a_restart_is_fine_and_a_crash_loop_is_not,
+    #[ignore = "long"]
     load_and_faults_wait_until_programs_are_ready,
     values_come_from_a_file,
     a_trial_can_end_early_after_a_violation_unless_that_is_allowed,

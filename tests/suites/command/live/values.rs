@@ -5,9 +5,12 @@ use crate::Test;
 use crate::test_dir::TestDir;
 
 pub const TESTS: &[(&str, Test)] = tests![
+    #[ignore = "long"]
     a_sink_shows_a_wrong_sum,
+    #[ignore = "long"]
     an_invariant_judges_records_in_either_time_and_in_a_replay,
     an_invariant_reads_its_topics_and_the_state,
+    #[ignore = "long"]
     an_invariant_that_cannot_run_is_no_pass,
     #[ignore = "long"]
     a_hunt_shrinks_the_violation_of_an_invariant,

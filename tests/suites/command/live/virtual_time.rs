@@ -17,6 +17,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_command_waits_in_virtual_time_and_injects_faults,
     a_clock_fault_reaches_a_program,
     wall_clock_dates_every_command_but_not_real_time,
+    #[ignore = "long"]
     a_service_under_a_shell_gets_the_time_to_stop,
     a_command_that_expands_beyond_the_limit_is_refused,
     #[ignore = "long"]

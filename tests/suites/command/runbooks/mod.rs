@@ -5,7 +5,10 @@ use serde_json::json;
 use crate::Test;
 use crate::test_dir::TestDir;
 
-pub const TESTS: &[(&str, Test)] = tests![a_described_cluster_gets_a_runbook_and_passes_once_that_was_followed,];
+pub const TESTS: &[(&str, Test)] = tests![
+    #[ignore = "long"]
+    a_described_cluster_gets_a_runbook_and_passes_once_that_was_followed,
+];
 
 fn import(dir: &TestDir, state: &str) {
     for tool in ["topics", "groups", "brokers", "log-dirs"] {

@@ -93,6 +93,7 @@ fn quoted(text: &str) -> Vec<&str> {
 }
 
 #[test]
+#[ignore = "long"]
 fn every_check_is_explained_by_its_id_and_by_its_name() {
     for check in Check::ALL {
         let text = text_of(check.id(), &format!("{} (check)", check.title()));
@@ -120,6 +121,7 @@ fn every_check_is_explained_by_its_id_and_by_its_name() {
 }
 
 #[test]
+#[ignore = "long"]
 fn every_check_is_accepted_by_id_and_name_wherever_checks_are_named() {
     for check in Check::ALL {
         let mut read = Vec::new();
@@ -173,6 +175,7 @@ fn every_weakness_links_to_its_section_and_its_scenario() {
 }
 
 #[test]
+#[ignore = "long"]
 fn every_clause_is_explained_with_the_checks_that_list_it() {
     for check in Check::ALL {
         for clause in check.clauses() {
@@ -200,6 +203,7 @@ fn kafka_streams_is_supported_but_its_group_protocol_is_not() {
 }
 
 #[test]
+#[ignore = "long"]
 fn every_quirk_is_explained() {
     for (quirk, mechanism) in Quirks::ALL {
         let text = text_of(quirk, &format!("{quirk} (quirk)"));
@@ -227,6 +231,7 @@ fn every_quirk_is_explained() {
 }
 
 #[test]
+#[ignore = "long"]
 fn every_fault_is_explained() {
     for entry in REGISTRY {
         let name = entry.key.name;
@@ -496,6 +501,7 @@ fn every_setting_is_explained() {
 }
 
 #[test]
+#[ignore = "long"]
 fn every_term_of_the_glossary_is_explained() {
     let all = explained("glossary");
     for term in glossary::names() {

@@ -43,6 +43,7 @@ fn every_cause_is_explained() {
 }
 
 #[test]
+#[ignore = "long"]
 fn every_signature_is_explained_with_its_subject() {
     let mut signatures = vec![
         (
@@ -92,6 +93,7 @@ fn numbers_values_and_spelling_do_not_hide_a_name() {
 }
 
 #[test]
+#[ignore = "long"]
 fn the_everyday_meaning_comes_first_and_hides_no_other() {
     for concept in concepts::all() {
         let title = format!("{} (Kafka term)\n", concept.names[0]);

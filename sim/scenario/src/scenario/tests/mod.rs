@@ -665,6 +665,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "long"]
     fn no_value_breaks_the_reader(
         key in prop::sample::select(sections().into_iter().flat_map(|section| section.keys.iter().map(move |key| (section.name, key.name))).collect::<Vec<_>>()),
         value in prop::sample::select(vec!["0", "-1", "1e308", "nan", "inf", "-0.0", "9223372036854775807", "99999999999999999999", "0xffff_ffff", "true", "\"\"", "\"x\"", "\"9999999h\"", "[]", "[[]]", "{}", "{ a = 1 }", "1979-05-27"]),

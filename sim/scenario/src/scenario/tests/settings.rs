@@ -102,6 +102,7 @@ fn defaults_are_those_of_kafka() {
 }
 
 #[test]
+#[ignore = "long"]
 fn no_number_outside_the_range_of_kafka_loads_silently() {
     let mut warned = 0;
     for kind in Kind::ALL {
