@@ -15,7 +15,7 @@ PROGRAMS = ROOT / "scenarios/programs"
 
 def run(scenario: Path, seeds: int, out: Path) -> list[Any]:
     """The result of each seed. They must come out as the scenario expects."""
-    command = [TRIAL, "run", "--exec", str(scenario), "--seeds", f"0..{seeds}", "--json", "--no-plots", "--out", str(out)]
+    command = [TRIAL, "run", "--exec", str(scenario), f"--seeds=0..{seeds}", "--json", "--no-plots", f"--out={out}"]
     done = subprocess.run(command, capture_output=True, text=True)
     assert done.returncode == 0, done.stderr
     return [json.loads(line) for line in done.stdout.splitlines()]

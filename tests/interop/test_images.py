@@ -146,7 +146,8 @@ def test_no_image_is_on_disk_when_a_hunt_is_killed(folder):
 )
 def test_the_jvm_uses_c1_unless_the_user_chooses(option, variable, level, tmp_path):
     (tmp_path / "job.toml").write_text('time = "virtual"')
-    command = [TRIAL, "run", "--exec", "job.toml", "--no-plots", "--", "java", option, "-XX:+PrintFlagsFinal", "-version"]
+    java = ["java", option, "-XX:+PrintFlagsFinal", "-version"]
+    command = [TRIAL, "run", "--exec", "job.toml", "--no-plots", "--", *java]
     variables = {**os.environ, "JAVA_TOOL_OPTIONS": variable}
     done = subprocess.run(command, capture_output=True, text=True, cwd=tmp_path, env=variables)
     assert f" TieredStopAtLevel = {level} " in " ".join(done.stdout.split())

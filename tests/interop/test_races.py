@@ -43,7 +43,8 @@ def test_a_correct_service_survives_stalls_and_repeats(service: str, program: st
             {{ at = "6s", for = "1s", stop = "client {program}/1" }},
         ]"""
     )
-    first, second = (json.loads(trial(tmp_path, "run", "--exec", "stalled.toml", "--seed", "0", "--json")) for _ in range(2))
+    arguments = ["run", "--exec", "stalled.toml", "--seed", "0", "--json"]
+    first, second = (json.loads(trial(tmp_path, *arguments)) for _ in range(2))
     assert first["faults_fired"] == 2
     assert first["digest"] == second["digest"]
 

@@ -78,7 +78,8 @@ def test_a_loss_is_blamed_on_a_flush_only_if_its_row_was_there(tmp_path: Path) -
 
     # The rows were stored before their commits, so the crash did not find them uncommitted.
     run(tmp_path, "notes deletes", 1, kill, history, seconds=12)
-    done = subprocess.run([TRIAL, "run", "--exec", "store.toml", "--no-plots", "--json"], cwd=tmp_path, capture_output=True)
+    command = [TRIAL, "run", "--exec", "store.toml", "--no-plots", "--json"]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True)
     steps = {finding["step"] for finding in json.loads(done.stdout.splitlines()[0])["identities"]}
     assert steps and "committed before its output" not in steps
 
@@ -104,7 +105,8 @@ def test_an_exit_at_the_timeout_of_a_lost_request_is_not_late(tmp_path: Path) ->
     run(tmp_path, "copies", 0, keys, seconds=65)
     scenario = tmp_path / "store.toml"
     scenario.write_text(scenario.read_text().replace("on-failure", "never"))
-    done = subprocess.run([TRIAL, "run", "--exec", scenario, "--no-plots"], cwd=tmp_path, capture_output=True, text=True)
+    command = [TRIAL, "run", "--exec", scenario, "--no-plots"]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
     assert "command-failed" in done.stdout + done.stderr
 
 

@@ -14,8 +14,8 @@ DEPLOYMENTS = {"python-postgresql": 20, "go-redis": 20, "node-http": 20, "spring
 
 def sweep(name: str, seeds: int, out: Path) -> list[tuple[str, bytes]]:
     """The digest and the service's output for each seed."""
-    command = [TRIAL, "run", "--exec", f"{HERE}/deployments/{name}.toml", "--seeds", f"0..{seeds}", "--json", "--no-plots"]
-    done = subprocess.run([*command, "--out", str(out)], capture_output=True, text=True)
+    command = [TRIAL, "run", "--exec", f"{HERE}/deployments/{name}.toml", f"--seeds=0..{seeds}", "--json"]
+    done = subprocess.run([*command, "--no-plots", "--out", str(out)], capture_output=True, text=True)
     results = [json.loads(line) for line in done.stdout.splitlines()]
     if done.returncode != 0 or [result["faults_fired"] for result in results] != [4] * seeds:
         sys.exit(f"{name} did not run as planned:\n{done.stdout}{done.stderr}")

@@ -37,7 +37,8 @@ def main() -> int:
     command += [f"--{flag}" for flag in ("short", "record") if getattr(flags, flag)]
     command += [f"--only={text}" for text in flags.only]
     command += ["--", "java", *LIGHT_JVM, "-cp", class_path, "Application"]
-    trial = [TRIAL, "run", "--exec", "virtual-time.toml", f"--seed={flags.seed}", "--no-plots", f"--out={folder / 'trial'}"]
+    trial = [TRIAL, "run", "--exec", "virtual-time.toml", f"--seed={flags.seed}", "--no-plots"]
+    trial.append(f"--out={folder / 'trial'}")
     done = subprocess.run([*trial, "--", *command], cwd=HERE, stdout=subprocess.PIPE, text=True)
     if done.returncode != 0:
         sys.exit(done.stdout)
