@@ -188,6 +188,11 @@ def test_a_secret_in_the_command_is_not_kept(secret, tmp_path, monkeypatch):
     assert "occurs in the scenario or its command" in output
     output = trial("run", file, "--exec", "--real-time", "--out", "real", "--", "echo", secret, code=64)
     assert "occurs in the scenario or its command" in output
+    # The command may read the secret from a variable, and what it prints is redacted.
+    monkeypatch.setenv("PRINTED", secret)
+    command = ["sh", "-c", "printenv PRINTED; exit 1"]
+    output = trial("run", file, "--exec", "--real-time", "--no-plots", "--out", "real", "--", *command, code=1)
+    assert "[redacted]" in output
     assert_no_secret_in(tmp_path)
 
 
