@@ -14,7 +14,7 @@ use super::printer::Printer;
 #[derive(Serialize)]
 struct Check {
     name: &'static str,
-    /// Whether `exec` or `--exec` fails if this check does.
+    /// Whether `--exec` fails if this check does.
     required: bool,
     /// The error and its remedy, if the check failed.
     problem: Option<String>,
@@ -78,7 +78,7 @@ fn diagnose() -> Diagnosis {
     }
 }
 
-/// Prints the diagnosis. Exits with the same error code as `exec` if real time or virtual time is unavailable.
+/// Prints the diagnosis. Exits with the same code as `--exec` if real time or virtual time is unavailable.
 pub fn doctor(json: bool) -> Exit {
     let mut printer = Printer::new(json, false);
     let diagnosis = diagnose();

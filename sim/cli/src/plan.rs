@@ -25,7 +25,7 @@ use super::overrides::{OverrideError, Overrides};
 use super::printer::Printer;
 use super::shard::Shard;
 
-/// The trials of one `trial run`, `exec` or `serve`.
+/// The trials of one `trial run` or `trial serve`.
 #[derive(Clone, Debug)]
 pub struct RunPlan {
     /// Scenarios and their seeds, in the order in which they are listed.

@@ -1,4 +1,4 @@
-//! Replays a trial of `serve` or `exec` from its folder, without its clients.
+//! Replays a trial of `serve` or `run --exec` from its folder, without its clients.
 
 use std::ffi::OsString;
 use std::io;

@@ -337,7 +337,7 @@ pub struct RunArgs {
     pub verify_every: u64,
 }
 
-/// The arguments that `run` and `exec` share.
+/// The arguments that control a sweep of many seeds.
 #[derive(Args, Debug, Default)]
 pub struct SweepArgs {
     /// Run only part m of n, such as `2/8`, to split a run over machines; `trial merge` combines the results

@@ -1,4 +1,4 @@
-//! `trial run`, and the code that `exec` and `serve` share with it: passes the planned trials to the sweep engine, and
+//! `trial run`, and the code that `trial serve` shares with it: passes the planned trials to the sweep engine, and
 //! reports the results.
 
 use core::ops::Range;

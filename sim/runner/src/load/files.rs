@@ -230,7 +230,7 @@ fn find_one(path: &Path) -> Result<Found, ScenarioError> {
     Ok(one)
 }
 
-/// Reads one file for `serve` or `exec`. Its faults may name topics and groups that real clients create. `time`
+/// Reads one file for `serve` or `--exec`. Its faults may name topics and groups that real clients create. `time`
 /// overrides the file's `time` key.
 pub fn load_for_real_clients(path: &Path, time: Option<Time>) -> Result<Loaded, ScenarioError> {
     let found = find_one(path)?;

@@ -1,4 +1,4 @@
-//! The program that `exec` runs in these tests: this executable, started with `--billing MODE`.
+//! The program that `--exec` runs in these tests: this executable, started with `--billing MODE`.
 #![expect(clippy::disallowed_types, reason = "a real program reads the clock")]
 
 use std::fs::File;
