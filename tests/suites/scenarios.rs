@@ -79,7 +79,7 @@ fn run(folder: &str) -> Result<BTreeSet<String>, Failed> {
 
 fn check_costs_and_faults(folder: PathBuf, trials: &[Value]) -> Result<(), Failed> {
     let mut errors = Vec::new();
-    // Real programs need `trial exec`: tests/interop runs them.
+    // Real programs need `trial run --exec`: tests/interop runs them.
     for found in files::find(&[folder])?
         .iter()
         .filter(|found| !found.name.starts_with("programs/"))

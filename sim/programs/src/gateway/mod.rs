@@ -1,4 +1,4 @@
-//! Connects the simulated world to real sockets, child processes and their clock, for `trial serve` and `trial exec`.
+//! Connects the simulated world to real sockets, child processes and their clock, for `serve` and `run --exec`.
 //!
 //! In real time, one thread, the [`reactor`], owns all sockets and processes. The world runs on another thread, inside
 //! the simulator, and reaches the reactor through a [`Paced`] gateway. In [`virtual_time`], the world's own thread runs

@@ -38,7 +38,7 @@ pub fn parse_sources(name: &str, sources: Sources, user_programs: &[(String, u32
     parse_cases(name, sources, user_programs, Overrides::default())
 }
 
-/// Parses a file for `trial serve` or `trial exec`, as if it had `evidence = "wire"`, so that its faults may name
+/// Parses a file for `serve` or `run --exec`, as if it had `evidence = "wire"`, so that its faults may name
 /// undeclared topics and groups. `time` overrides the file's setting.
 pub fn parse_with_time(name: &str, sources: Sources, time: Option<Time>) -> Result<Parsed, ScenarioError> {
     let evidence = Some(Evidence::Wire);

@@ -1,4 +1,4 @@
-//! `[[programs]]` and `[command]`: real processes, which `trial exec` starts.
+//! `[[programs]]` and `[command]`: real processes, which `trial run --exec` starts.
 
 use broker_core::protocol::ApiKey;
 

@@ -1,4 +1,4 @@
-//! `trial serve` and `trial exec`, over loopback.
+//! `trial serve` and `trial run --exec`, over loopback.
 
 pub mod admin;
 pub mod billing;

@@ -1,4 +1,4 @@
-//! `trial exec` with many seeds, as in CI.
+//! `trial run --exec` with many seeds, as in CI.
 
 use reports::run::RunSummary;
 use tests::text::AssertText as _;
@@ -17,7 +17,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_sweep_of_exec_says_what_it_did_not_test,
 ];
 
-/// Runs `script` under `trial exec`. Each start appends its seed to the file `started`.
+/// Runs `script` under `trial run --exec`. Each start appends its seed to the file `started`.
 fn exec(dir: &TestDir, flags: &str, script: &str) -> CommandOutput {
     if !dir.0.join("job.toml").exists() {
         dir.write("job.toml", "cluster = { brokers = 1 }");

@@ -210,7 +210,7 @@ fn announcement(scenario: &Scenario, variables: &[(OsString, OsString)]) -> Stri
     let secrets = portable::inherited_secrets();
     let mut environment = Map::new();
     let mut inherited = Vec::new();
-    // Omit `TRIAL_PROGRAM`, which would tell a library that it runs inside `trial exec`.
+    // Omit `TRIAL_PROGRAM`, which would tell a library that it runs inside `trial run --exec`.
     for (name, value) in variables.iter().filter(|(name, _)| name != "TRIAL_PROGRAM") {
         let name = name.to_string_lossy().into_owned();
         let is_secret =

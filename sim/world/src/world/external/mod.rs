@@ -1,4 +1,4 @@
-//! Real clients in a trial: the world's side of `trial serve` and `trial exec`.
+//! Real clients in a trial: the world's side of `trial serve` and `trial run --exec`.
 //!
 //! Each real process has a client node, so links, faults and observers treat its connections like any other. The world
 //! has no socket and no real clock. It polls its [`Gateway`] before each event, and those results are the only input
